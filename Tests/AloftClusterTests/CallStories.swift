@@ -250,7 +250,7 @@ struct CallStories {
     try b.on { $0.onCall = { _, _, _, _ in } }
     for node in [a, b] {
       try node.on { node in
-        while (try? node.loop.startUserTimer(afterMilliseconds: 1 << 30) {}) != nil {}
+        while (try? node.loop.timers.startForProgram(afterMilliseconds: 1 << 30) {}) != nil {}
       }
     }
     try call(a, [1], timeout: 20)

@@ -31,7 +31,7 @@ struct JoiningStories {
     let address = try #require(joiner.now).address
     // No dial reaches the seed any more, so the next link is the one that it dials itself.
     let links = try seed.on { seed -> Int in
-      seed.loop.closeListener(0)
+      seed.loop.acceptor.close(0)
       try seed.table.close(#require(seed.table.peer(named: "b")))
       seed.told.with { $0.messages = [] }
       seed.table.connect(to: address)

@@ -20,7 +20,7 @@ struct PostStories {
         let message = Self.message(number, bytes(number))
         let result = message.bytes.withUnsafeBytes { bytes in
           // In a block that is given up at once: whoever sends from there keeps it.
-          let holder = isHeld ? EventLoop.newMessage(copying: bytes) : nil
+          let holder = isHeld ? MessageMemory.newMessage(copying: bytes) : nil
           defer { if let holder { MessageBlock.release(holder) } }
           let place = holder.map {
             UnsafeRawBufferPointer(start: $0.header.pointee.bytes, count: bytes.count)

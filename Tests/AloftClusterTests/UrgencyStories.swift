@@ -54,21 +54,21 @@ struct UrgencyStories {
     let reader = SlowReader(settings: ConnectionSettings())
     let request = ListenRequest(
       index: 1, address: .ip(host: "127.0.0.1", port: 0), backlog: 64, first: true, handOver: false)
-    let address: SocketAddress = try b.on { try $0.loop.listen(request, handler: reader) }
+    let address: SocketAddress = try b.on { try $0.loop.acceptor.listen(request, handler: reader) }
     let crowd: [RawPeer] = try (0..<56).map { _ in try RawPeer(to: address, RawPeer.hello("c")) }
     #expect(eventually { reader.connections.now == crowd.count })
     let readsBefore = Guarded<[Int]>([])
     try b.on { node in
       node.onMessage = { _, _, _, _ in readsBefore.with { $0.append(reader.reads.now) } }
-      _ = node.loop.startTimer(afterMilliseconds: 1) {
+      _ = node.loop.timers.start(afterMilliseconds: 1) {
         // All of this is there at the next poll, and fills the receive buffer several times.
         for peer in crowd { peer.send(drawn(30_000)) }
         _ = try? a.on {
           try Self.send([1], from: $0)
           $0.table.turnEnds()
-          $0.loop.flushWrites()
+          $0.loop.writer.flush()
         }
-        _ = node.loop.startTimer(afterMilliseconds: 5) {
+        _ = node.loop.timers.start(afterMilliseconds: 5) {
           readsBefore.with { $0.append(reader.reads.now) }
         }
       }

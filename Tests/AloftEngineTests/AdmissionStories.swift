@@ -23,7 +23,9 @@ import Testing
     let server = try listen(scene, trusting: "0.0.0.0/0")
     var names: [String] = []
     server.onOpened = { id in
-      names = [true, false].map { scene.loop.name(of: id, peer: $0)?.description ?? "" }
+      names = [true, false].map {
+        scene.loop.connections.address(of: id, peer: $0)?.description ?? ""
+      }
     }
     let peer = scene.world.connectPeer(to: scene.address)
     scene.run(1)
@@ -68,9 +70,9 @@ import Testing
     peers[1].finish()
     peers[2].send(Array(Self.line.prefix(9)))
     scene.run(5)
-    #expect(peers[0].error == -ECONNRESET && scene.loop.connectionCount == 1)
+    #expect(peers[0].error == -ECONNRESET && scene.loop.connections.count == 1)
     scene.run(10_100)
-    #expect(scene.loop.connectionCount == 0 && server.ids.isEmpty)
+    #expect(scene.loop.connections.count == 0 && server.ids.isEmpty)
     scene.end()
   }
 
@@ -88,7 +90,7 @@ import Testing
 
     func shakeHands() -> SecureStep {
       guard !input.isEmpty, let loop = steps.loop else { return .needsMore }
-      loop.hot.pointee.secure.waiting.spent += HandshakeQueue.turnNanoseconds
+      loop.handshakes.spend(HandshakeQueue.turnNanoseconds)
       steps.bytes.append(input.removeFirst())
       steps.turns.insert(Statistics(of: [loop]).turns)
       flights += 1
@@ -130,7 +132,7 @@ import Testing
     scene.run(1)
     var slots: [UInt32] = []
     // swift-format-ignore: ReplaceForEachWithForLoop
-    scene.loop.hot.pointee.table.forEach { slot, _ in slots.append(slot) }
+    scene.loop.connections.table.forEachSlot { slot, _ in slots.append(slot) }
     for batch in [[(client: 4, bytes: [4])], events] {
       scene.on(scene.loop, run: 5) {
         for (client, bytes) in batch {
@@ -138,7 +140,7 @@ import Testing
             var event = AloftEngine.Event(
               bytes == nil ? .end : .data, slot: slots[client], data: data.baseAddress,
               length: UInt32(data.count))
-            scene.loop.dispatch(&event)
+            scene.loop.connectionEvents.dispatch(&event)
           }
         }
       }
@@ -167,7 +169,7 @@ import Testing
     let scene = try Scene(loops: 2, connectionsMax: 100)
     let (marking, other) = (Script(scene.loops[0]), Script(scene.loops[1]))
     let second = SocketAddress("10.0.0.1", 7_001)
-    marking.onEnded = { scene.loops[0].mayGiveWay($0) }
+    marking.onEnded = { scene.loops[0].eviction.addCandidate($0) }
     scene.listen(marking)
     scene.listen(other, on: scene.loops[1], at: second)
     var peers: [SimPeer] = []
@@ -179,7 +181,7 @@ import Testing
       peer.finish()
       scene.run(1)
     }
-    #expect(scene.loops[0].connectionCount == 99)
+    #expect(scene.loops[0].connections.count == 99)
     peers.append(scene.world.connectPeer(to: second))
     scene.run(5)
     #expect((0..<99).filter { marking.reason($0) != nil } == Array(1...64))
@@ -193,7 +195,7 @@ import Testing
     let server = Script(scene.loop)
     server.onOpened = { id in
       server.write(id, [1])
-      scene.loop.seal(id)
+      scene.loop.writer.seal(id)
       #expect(server.write(id, [2]) == .closed && server.writeFrame(id, [3]) == .closed)
     }
     scene.listen(server)
@@ -218,7 +220,7 @@ import Testing
     let client = Script(scene.loops[1]) { $0 = settings }
     client.onOpened = { client.write($0, pattern(1 << 20)) }
     scene.on(scene.loops[1], run: 500) {
-      _ = try? scene.loops[1].connect(to: scene.address, handler: client)
+      _ = try? scene.loops[1].connections.connect(to: scene.address, handler: client)
     }
     let isComplete: Bool = client.received().count == 1 << 20
     #expect(isComplete == !isSet)

@@ -151,7 +151,8 @@ struct AsyncWorkerStories {
     case 9...12: world.perform(on: supervisor.loop) { _ = supervisor.startChild(id) }
     case 13: world.perform(on: worker.loop) { worker.finish() }
     case 14: world.perform(on: worker.loop) { worker.fail(Refusal()) }
-    case 15: world.perform(on: worker.loop) { worker.mailbox.map { worker.loop.closeMailbox($0) } }
+    case 15:
+      world.perform(on: worker.loop) { worker.mailbox.map { worker.loop.mailboxes.close($0) } }
     case 16, 17: story.pending.last?.cancel()
     default: break
     }
@@ -220,7 +221,7 @@ struct AsyncWorkerStories {
       var hasEnded: Bool = false
       scene.on(scene.loop, run: 10_000) { supervisor.shutDown { hasEnded = true } }
       #expect(hasEnded && !worker.loop.workers.isAwaiting, "seed \(seed)")
-      #expect(worker.loop.mailboxCount == 0 && story.handlers == 0, "seed \(seed)")
+      #expect(worker.loop.mailboxes.count == 0 && story.handlers == 0, "seed \(seed)")
     }
     scene.end()
     #expect(story.stepsUnderWay == 0 && story.delivered == story.delivered.sorted(), "seed \(seed)")

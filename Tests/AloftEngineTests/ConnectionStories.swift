@@ -19,7 +19,7 @@ struct ConnectionStories {
     scene.listen(server)
     scene.on(scene.loops[1], run: 100) {
       client.onOpened = { client.write($0, pattern(size)) }
-      _ = try? scene.loops[1].connect(to: scene.address, handler: client)
+      _ = try? scene.loops[1].connections.connect(to: scene.address, handler: client)
     }
     expectSame(client.received(), pattern(size))
     #expect(server.told().first == .opened)
@@ -59,7 +59,7 @@ struct ConnectionStories {
     let first = scene.world.connectPeer(to: scene.address)
     scene.run(1)
     let stale = server.ids[0]
-    scene.on(scene.loop) { scene.loop.reset(stale) }
+    scene.on(scene.loop) { scene.loop.connections.reset(stale) }
     #expect(first.error == -104)
     // The slot comes from one of three chunks by chance: some arrival gets it again.
     var peers: [SimPeer] = []
@@ -72,21 +72,22 @@ struct ConnectionStories {
     scene.on(scene.loop) {
       #expect(server.write(stale, [1, 2, 3]) == .closed)
       #expect(server.writeFrame(stale, [1]) == .closed)
-      scene.loop.close(stale)
-      scene.loop.reset(stale)
-      scene.loop.finishWriting(stale)
-      scene.loop.pauseReading(stale)
-      scene.loop.setContext(stale, 7)
-      scene.loop.setHandler(stale, Script(scene.loop))
-      #expect(scene.loop.name(of: stale, peer: true) == nil)
-      #expect(!scene.loop.isOpen(stale) && scene.loop.isOpen(heir))
-      #expect(scene.loop.context(heir) == 0 && scene.loop.queuedBytes(stale) == 0)
+      scene.loop.connections.close(stale)
+      scene.loop.connections.reset(stale)
+      scene.loop.writer.finishWriting(stale)
+      scene.loop.reader.pause(stale)
+      scene.loop.connections.setContext(stale, 7)
+      scene.loop.connections.setHandler(stale, Script(scene.loop))
+      #expect(scene.loop.connections.address(of: stale, peer: true) == nil)
+      #expect(!scene.loop.connections.isOpen(stale) && scene.loop.connections.isOpen(heir))
+      #expect(
+        scene.loop.connections.context(heir) == 0 && scene.loop.writer.queuedBytes(stale) == 0)
       // An ID of zeroes is what an unset one looks like.
       let zero = ConnectionID(rawValue: UInt64(scene.loop.number) << 48)
       #expect(server.write(zero, [1]) == .closed)
-      scene.loop.close(zero)
-      scene.loop.reset(zero)
-      #expect(scene.loop.name(of: zero, peer: false) == nil)
+      scene.loop.connections.close(zero)
+      scene.loop.connections.reset(zero)
+      #expect(scene.loop.connections.address(of: zero, peer: false) == nil)
       server.write(heir, [9])
     }
     #expect(peers.contains { $0.received == [9] })
@@ -104,7 +105,7 @@ struct ConnectionStories {
     scene.on(scene.loop, run: 240) {
       for address in [nowhere, silent] {
         #expect(throws: Never.self) {
-          let id = try scene.loop.connect(to: address, handler: client)
+          let id = try scene.loop.connections.connect(to: address, handler: client)
           #expect(client.write(id, [1]) == .closed)  // Not yet.
         }
       }
@@ -123,8 +124,9 @@ struct ConnectionStories {
     scene.listen(server)
     scene.on(scene.loop, run: 50) {
       for reset in [true, false] {
-        guard let id = try? scene.loop.connect(to: scene.address, handler: client) else { continue }
-        if reset { scene.loop.reset(id) } else { scene.loop.close(id) }
+        guard let id = try? scene.loop.connections.connect(to: scene.address, handler: client)
+        else { continue }
+        if reset { scene.loop.connections.reset(id) } else { scene.loop.connections.close(id) }
       }
     }
     #expect(client.told(0) == [.closed(.local)] && client.told(1) == [.closed(.local)])
@@ -139,9 +141,9 @@ struct ConnectionStories {
     do {
       let second = Script(scene.loop)
       gone = second
-      first.onReceived = { [unowned second] id, _ in scene.loop.setHandler(id, second) }
+      first.onReceived = { [unowned second] id, _ in scene.loop.connections.setHandler(id, second) }
       // Released while it is on the stack: the loop holds it until the turn is over.
-      second.onReceived = { id, _ in scene.loop.setHandler(id, first) }
+      second.onReceived = { id, _ in scene.loop.connections.setHandler(id, first) }
       scene.listen(first)
       let peer = scene.world.connectPeer(to: scene.address)
       for round in 0..<3 {
@@ -171,14 +173,14 @@ struct ConnectionStories {
       for (place, other) in server.ids.enumerated() {
         switch (place + count) % 5 {
         case 0: server.write(other, pattern(10))
-        case 1: scene.loop.close(other)
-        case 2: scene.loop.reset(other)
-        case 3: scene.loop.finishWriting(other)
-        default: scene.loop.setHandler(other, server)
+        case 1: scene.loop.connections.close(other)
+        case 2: scene.loop.connections.reset(other)
+        case 3: scene.loop.writer.finishWriting(other)
+        default: scene.loop.connections.setHandler(other, server)
         }
       }
       count += 1
-      if count < 40 { _ = try? scene.loop.connect(to: scene.address, handler: server) }
+      if count < 40 { _ = try? scene.loop.connections.connect(to: scene.address, handler: server) }
     }
     switch callback {
     case 0: server.onOpened = havoc

@@ -128,10 +128,12 @@ struct ConservationStories {
           client.owed[answer, default: 0] += 1
         }
         // As a program with its own back-pressure does.
-        _ = loop.startTimer(afterMilliseconds: 3) { loop.resumeReading(id) }
-        loop.pauseReading(id)
+        _ = loop.timers.start(afterMilliseconds: 3) { loop.reader.resume(id) }
+        loop.reader.pause(id)
       }
-      server.onDraining = { client.isHeld ? loop.shutdown.closeWhenAnswered($0) : loop.close($0) }
+      server.onDraining = {
+        client.isHeld ? loop.shutdown.closeWhenAnswered($0) : loop.connections.close($0)
+      }
       #expect(scene.world.run(milliseconds: 1_000) { client.id != nil })
       // Some send more than the mailbox can take.
       let orders: [UInt8] = Array(repeating: 1, count: below(6) == 0 ? 20 : 1)
@@ -203,7 +205,7 @@ struct ConservationStories {
     for seed in 1...UInt64(40) {
       let (numbers, _) = try alternateDuringShutdown(seed: seed) { message, id, _ in
         let block: MessageBlock = message.take()
-        let isAccepted: Bool = EventLoop.post(block, to: id) == .accepted
+        let isAccepted: Bool = PostedCall.send(.post(block), to: id) == .accepted
         if !isAccepted { MessageBlock.release(block) }
         return isAccepted
       }
@@ -257,7 +259,7 @@ struct ConservationStories {
   }
 
   private static func close(_ id: ConnectionID, on loop: EventLoop, afterJobs jobs: Int) {
-    if jobs == 0 { return loop.close(id) }
+    if jobs == 0 { return loop.connections.close(id) }
     loop.executeUnrefused { close(id, on: loop, afterJobs: jobs - 1) }
   }
 
@@ -273,7 +275,7 @@ struct ConservationStories {
         let server = Script(scene.loop)
         server.onDraining = { id in
           server.write(id, [1])
-          _ = scene.loop.startTimer(afterMilliseconds: closesAfter) {
+          _ = scene.loop.timers.start(afterMilliseconds: closesAfter) {
             Self.close(id, on: scene.loop, afterJobs: jobs)
           }
         }
@@ -302,8 +304,8 @@ struct ConservationStories {
     }
     server.onDraining = { id in
       server.write(id, [1])
-      scene.loop.close(id)
-      _ = scene.loop.startTimer(afterMilliseconds: 5) { server.write(id, [2]) }
+      scene.loop.connections.close(id)
+      _ = scene.loop.timers.start(afterMilliseconds: 5) { server.write(id, [2]) }
     }
     scene.listen(server)
     let client: SimPeer = scene.world.connectPeer(to: scene.address)

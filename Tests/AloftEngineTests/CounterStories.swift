@@ -70,7 +70,7 @@ struct CounterStories {
       scene.on(scene.loops[round % 2], run: 5) { id.countRefusals(1 << 30) }
       #expect(scene.statistics(id)?.refused == UInt64(round) << 30)
     }
-    scene.on(scene.loop, run: 5) { scene.loop.closeMailbox(id) }
+    scene.on(scene.loop, run: 5) { scene.loop.mailboxes.close(id) }
     let next = scene.mailbox(handler, MailboxLimits(capacity: 1))
     #expect(next.slot == id.slot && scene.statistics(next)?.refused == 0)
     scene.end()
@@ -100,7 +100,7 @@ struct CounterStories {
     let peer = scene.world.connectPeer(to: scene.address)
     var fired = 0
     scene.on(scene.loop) {
-      _ = scene.loop.startTimer(afterMilliseconds: 50, period: 50) { fired += 1 }
+      _ = scene.loop.timers.start(afterMilliseconds: 50, period: 50) { fired += 1 }
     }
     for _ in 0..<4 {
       scene.run(200)

@@ -41,7 +41,7 @@ struct DiscardedMessageStories {
     func post(to mailbox: MailboxID) { accepted += send(0, to: mailbox) == .accepted ? 1 : 0 }
 
     func postWhenRoom(to mailbox: MailboxID, orElse refused: @escaping @Sendable () -> Void = {}) {
-      EventLoop.send(.carrying(0), to: mailbox, withinMilliseconds: 60_000) { [self] outcome in
+      WaitingSenders.send(.carrying(0), to: mailbox, withinMilliseconds: 60_000) { [self] outcome in
         if outcome == .accepted { accepted += 1 } else { refused() }
       }
     }
@@ -65,7 +65,7 @@ struct DiscardedMessageStories {
 
     private func keep(_ body: @escaping () -> Void) {
       body()
-      _ = scene.loop.startTimer(afterMilliseconds: 1) { [self] in keep(body) }
+      _ = scene.loop.timers.start(afterMilliseconds: 1) { [self] in keep(body) }
     }
 
     func openMailbox() -> MailboxID {
@@ -92,7 +92,7 @@ struct DiscardedMessageStories {
   func behindWaiters() throws {
     try expectConserved { story in
       let mailbox: MailboxID = story.openMailbox()
-      story.scene.on(story.scene.loops[1]) { story.scene.loops[1].suspendMailbox(mailbox) }
+      story.scene.on(story.scene.loops[1]) { story.scene.loops[1].mailboxes.suspend(mailbox) }
       return story.shutDown {
         // These find the room taken by the message that follows them.
         for _ in 0..<story.below(6) {

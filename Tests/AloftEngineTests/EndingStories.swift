@@ -16,8 +16,8 @@ struct EndingStories {
     func finish() {
       scene.on(scene.loop, run: 5) {
         if size > 0 { server.write(id, pattern(size)) }
-        scene.loop.finishWriting(id)
-        scene.loop.finishWriting(id)
+        scene.loop.writer.finishWriting(id)
+        scene.loop.writer.finishWriting(id)
         #expect(server.write(id, [1]) == .closed)
       }
     }
@@ -56,8 +56,8 @@ struct EndingStories {
       if [.queued, .closing, .peerEndedQueued].contains(stage) {
         server.write(id, pattern(200_000))
       }
-      if stage == .closing { scene.loop.close(id) }
-      if stage == .finishing { scene.loop.finishWriting(id) }
+      if stage == .closing { scene.loop.connections.close(id) }
+      if stage == .finishing { scene.loop.writer.finishWriting(id) }
     }
     if stage == .peerEnded || stage == .peerEndedQueued { peer.finish() }
     scene.run(1)
@@ -118,7 +118,7 @@ struct EndingStories {
     server.onClosed = { _, _ in end = scene.world.now }
     scene.on(scene.loop) {
       server.write(server.ids[0], pattern(400_000))
-      if closing { scene.loop.close(server.ids[0]) }
+      if closing { scene.loop.connections.close(server.ids[0]) }
     }
     for _ in 0..<4 {
       scene.run(80)
@@ -166,7 +166,7 @@ struct EndingStories {
     client.onClosed = { _, _ in ends.append(scene.world.now) }
     scene.on(scene.loop, run: timeout + 5) {
       begun = scene.world.now
-      for _ in 0..<20 { _ = try? scene.loop.connect(to: silent, handler: client) }
+      for _ in 0..<20 { _ = try? scene.loop.connections.connect(to: silent, handler: client) }
     }
     let wanted = UInt64(timeout) * 1_000_000
     #expect(ends.count == 20)
@@ -187,18 +187,18 @@ struct EndingStories {
     for peer in peers { peer.reads = false }
     scene.run(1)
     scene.on(scene.loop) {
-      _ = try? scene.loop.connect(to: silent, handler: server)
+      _ = try? scene.loop.connections.connect(to: silent, handler: server)
       for place in [1, 2, 3] { server.write(server.ids[place], pattern(200_000)) }
-      scene.loop.close(server.ids[2])
-      scene.loop.finishWriting(server.ids[3])
+      scene.loop.connections.close(server.ids[2])
+      scene.loop.writer.finishWriting(server.ids[3])
     }
     peers[4].finish()
     // Whatever handlers ask for at the end must not begin anything.
     server.onClosed = { id, _ in
-      #expect((try? scene.loop.connect(to: scene.address, handler: server)) == nil)
+      #expect((try? scene.loop.connections.connect(to: scene.address, handler: server)) == nil)
       for other in server.ids { server.write(other, [1]) }
       scene.world.perform(on: scene.loop) {
-        _ = try? scene.loop.connect(to: scene.address, handler: server)
+        _ = try? scene.loop.connections.connect(to: scene.address, handler: server)
       }
     }
     scene.run(1)
@@ -247,9 +247,9 @@ struct EndingStories {
       guard let place = server.ids.firstIndex(of: id), place + 1 < count else { return }
       // Queued, so that it is the driver's answer that ends it.
       server.write(server.ids[place + 1], [1])
-      scene.loop.close(server.ids[place + 1])
+      scene.loop.connections.close(server.ids[place + 1])
     }
-    scene.on(scene.loop) { scene.loop.close(server.ids[0]) }
+    scene.on(scene.loop) { scene.loop.connections.close(server.ids[0]) }
     // Slots are used again from here on; nobody may be forgotten.
     _ = peers.map { _ in scene.world.connectPeer(to: scene.address) }
     scene.run(5)

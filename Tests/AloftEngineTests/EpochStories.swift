@@ -41,8 +41,8 @@ import Testing
         pthread_create(
           &thread, nil,
           { _ in
-            EventLoop.withEpoch { EventLoop.withEpoch {} }
-            EventLoop.withEpoch {}
+            EpochSections.withEpoch { EpochSections.withEpoch {} }
+            EpochSections.withEpoch {}
             return nil
           }, nil)
         return thread
@@ -58,7 +58,7 @@ import Testing
   func foreign() {
     for _ in 0..<3 { Epochs.shared.collect() }
     let before = Self.freed.load(ordering: .relaxed)
-    EventLoop.withEpoch {
+    EpochSections.withEpoch {
       for _ in 0..<100 { Self.retire() }
       for _ in 0..<5 { Epochs.shared.collect() }
       #expect(Self.freed.load(ordering: .relaxed) == before)

@@ -40,7 +40,7 @@ struct FairnessStories {
       onForeignThread {
         for number in 0..<50 where send(UInt64(number), to: id) == .accepted { accepted += 1 }
       }
-      scene.loop.closeMailbox(id, drain: true)
+      scene.loop.mailboxes.close(id, drain: true)
       onForeignThread { #expect(send(99, to: id) == .closed) }
     }
     #expect(accepted == 50 && script.got[id] == (0..<50).map { UInt64($0) })
@@ -107,10 +107,12 @@ struct FairnessStories {
       // The loop has taken in what was in the inbox, and hasn't come to the rest.
       let words = UnsafeMutableBufferPointer<UInt>.allocate(capacity: Int(sent))
       defer { words.deallocate() }
-      let count = scene.loop.inbox.drain(into: words)
+      let count = scene.loop.transport.rings.drain(into: words)
       #expect(count > 0 && count < Int(sent))
       onForeignThread { #expect(send(sent, to: id) == .accepted) }
-      for word in words.prefix(count) { #expect(scene.loop.inbox.pushForeign(word) != .full) }
+      for word in words.prefix(count) {
+        #expect(scene.loop.transport.rings.pushForeign(word) != .full)
+      }
     }
     scene.run(100)
     #expect(script.got[id] == (0...sent).map { $0 })
@@ -172,7 +174,7 @@ struct FairnessStories {
     @Sendable func fill() {
       while send(UInt64(sent), to: id) == .accepted { sent += 1 }
       guard sent < 100 else { return }
-      EventLoop.awaitRoom(in: id, withinMilliseconds: 100) { outcome in
+      WaitingSenders.awaitCapacity(in: id, withinMilliseconds: 100) { outcome in
         told.append((outcome, EventLoop.current?.number ?? -1))
         if outcome == .accepted { fill() }
       }
@@ -181,17 +183,17 @@ struct FairnessStories {
     #expect(script.got[id] == (0..<UInt64(sent)).map { $0 } && sent >= 100)
     #expect(told.allSatisfy { $0 == (.accepted, scene.loops[0].number) })
     told = []
-    scene.on(scene.loops[1]) { scene.loops[1].suspendMailbox(id) }
+    scene.on(scene.loops[1]) { scene.loops[1].mailboxes.suspend(id) }
     while send(0, to: id) == .accepted {}
-    EventLoop.awaitRoom(in: id, withinMilliseconds: 5) { told.append(($0, 0)) }
+    WaitingSenders.awaitCapacity(in: id, withinMilliseconds: 5) { told.append(($0, 0)) }
     scene.run(20)
-    EventLoop.awaitRoom(in: id, withinMilliseconds: 1_000) { told.append(($0, 0)) }
-    scene.on(scene.loops[1], run: 5) { scene.loops[1].closeMailbox(id) }
-    EventLoop.awaitRoom(in: id, withinMilliseconds: 1_000) { told.append(($0, 0)) }
+    WaitingSenders.awaitCapacity(in: id, withinMilliseconds: 1_000) { told.append(($0, 0)) }
+    scene.on(scene.loops[1], run: 5) { scene.loops[1].mailboxes.close(id) }
+    WaitingSenders.awaitCapacity(in: id, withinMilliseconds: 1_000) { told.append(($0, 0)) }
     scene.run(5)
     #expect(told.map(\.0) == [.timedOut, .closed, .closed])
     scene.end()
-    EventLoop.awaitRoom(in: id, withinMilliseconds: 1) { told.append(($0, 0)) }
+    WaitingSenders.awaitCapacity(in: id, withinMilliseconds: 1) { told.append(($0, 0)) }
     #expect(told.count == 4 && told[3].0 == .closed)
   }
 
@@ -202,7 +204,7 @@ struct FairnessStories {
     let scene = try Scene(options)
     var fired = 0
     scene.on(scene.loop, run: 1_000) {
-      _ = scene.loop.startTimer(afterMilliseconds: 1, period: 1) { fired += 1 }
+      _ = scene.loop.timers.start(afterMilliseconds: 1, period: 1) { fired += 1 }
     }
     #expect((980...1_001).contains(fired))
     scene.end()
@@ -213,7 +215,9 @@ struct FairnessStories {
     let scene = try Scene()
     var fired: [UInt64] = []
     scene.on(scene.loop, run: 5) {
-      _ = scene.loop.startTimer(afterMilliseconds: 10, period: 10) { fired.append(scene.world.now) }
+      _ = scene.loop.timers.start(afterMilliseconds: 10, period: 10) {
+        fired.append(scene.world.now)
+      }
     }
     scene.run(20)
     let held = { (milliseconds: Int) -> Int in
@@ -236,7 +240,7 @@ struct FairnessStories {
     scene.listen(first)
     _ = scene.world.connectPeer(to: scene.address)
     scene.run(1_500)
-    scene.on(scene.loop) { scene.loop.setHandler(first.ids[0], second) }
+    scene.on(scene.loop) { scene.loop.connections.setHandler(first.ids[0], second) }
     scene.run(900)
     #expect(second.reason() == nil)
     scene.run(200)
@@ -257,7 +261,7 @@ struct FairnessStories {
     defer { munmap(pages, count) }
     scene.on(scene.loop) {
       let bytes = UnsafeRawBufferPointer(start: pages, count: count)
-      #expect(scene.loop.write(server.ids[0], bytes) == .closed)
+      #expect(scene.loop.writer.write(server.ids[0], bytes) == .closed)
     }
     #expect(peer.received.isEmpty && server.reason() == .system(errno: EMSGSIZE))
     scene.end()

@@ -77,7 +77,7 @@ struct FramingTests {
   func closeWithin() throws {
     let scene = try Scene()
     let server = Script(scene.loop) { $0.framing = .lengthPrefixed(max: 100) }
-    server.onReceived = { id, _ in scene.loop.close(id) }
+    server.onReceived = { id, _ in scene.loop.connections.close(id) }
     scene.listen(server)
     let peer = scene.world.connectPeer(to: scene.address)
     peer.send(Self.encoded([[1], [2], [3]]) + [0, 0, 0, 9, 1])
@@ -93,7 +93,7 @@ struct FramingTests {
     let scene = try Scene()
     let raw = Script(scene.loop)
     let framed = Script(scene.loop) { $0.framing = .lengthPrefixed(max: 100) }
-    framed.onReceived = { id, _ in scene.loop.setHandler(id, raw) }
+    framed.onReceived = { id, _ in scene.loop.connections.setHandler(id, raw) }
     scene.listen(framed)
     let peer = scene.world.connectPeer(to: scene.address)
     scene.run(1)
@@ -119,7 +119,7 @@ struct FramingTests {
       scene.listen(server)
       scene.on(scene.loops[1], run: 60_000) {
         client.onOpened = { id in for frame in frames { client.writeFrame(id, frame) } }
-        _ = try? scene.loops[1].connect(to: scene.address, handler: client)
+        _ = try? scene.loops[1].connections.connect(to: scene.address, handler: client)
       }
       let same = got == frames
       #expect(same, "seed \(seed): \(got.count) frames")

@@ -38,7 +38,7 @@ struct FullInboxStories {
     let numbers: [UInt64] = Array(0..<100_000)
     scene.on(scene.loop) {
       #expect(numbers.allSatisfy { send($0, to: id) == .accepted })
-      EventLoop.withMailboxLoop(id) { $0.closeMailbox(id, drain: true) }
+      EventLoop.withMailboxLoop(id) { $0.mailboxes.close(id, drain: true) }
     }
     #expect(scene.world.run(milliseconds: 100_000) { script.ends[id] == [.closed] })
     #expect(script.got[id] == numbers)

@@ -42,9 +42,9 @@ struct GapStories {
       server = Script(scene.loop) { $0 = settings }
       server.onReceived = { [loop = scene.loop] id, bytes in
         let answer: [UInt8] = Array(repeating: bytes[0], count: answerBytes)
-        _ = answer.withUnsafeBytes { loop.writeForProgram(id, $0) }
+        _ = answer.withUnsafeBytes { loop.writer.writeForProgram(id, $0) }
       }
-      server.onEnded = { [loop = scene.loop] in loop.close($0) }
+      server.onEnded = { [loop = scene.loop] in loop.connections.close($0) }
       scene.listen(server)
       peer = scene.world.connectPeer(to: scene.address)
       scene.run(1)
@@ -113,7 +113,9 @@ struct GapStories {
     stage.scene.on(stage.scene.loop, run: 10) {
       let part: [UInt8] = Array(repeating: 1, count: 100_000)
       for _ in 0..<1_000 where last == .accepted {
-        last = part.withUnsafeBytes { stage.scene.loop.writeForProgram(stage.server.ids[0], $0) }
+        last = part.withUnsafeBytes {
+          stage.scene.loop.writer.writeForProgram(stage.server.ids[0], $0)
+        }
       }
     }
     #expect(last == (skips ? .wouldBlock : .closed))
@@ -146,7 +148,9 @@ struct GapStories {
     stage.peer.send(Form.lines.message(20))
     stage.scene.run(10)
     if hasFinished {
-      stage.scene.on(stage.scene.loop) { stage.scene.loop.finishWriting(stage.server.ids[0]) }
+      stage.scene.on(stage.scene.loop) {
+        stage.scene.loop.writer.finishWriting(stage.server.ids[0])
+      }
     }
     if reason == .shutdown { stage.scene.loop.requestStop() }
     stage.scene.run(1_000)

@@ -12,7 +12,7 @@ struct GrowthStories {
     let mailbox = scene.mailbox(MailScript(in: scene.world))
     func feeders() -> Int {
       var count = 0
-      scene.on(scene.loop) { count = scene.loop.feederCount(mailbox) }
+      scene.on(scene.loop) { count = scene.loop.feeders.count(of: mailbox) }
       return count
     }
     for round in 1...3 {
@@ -21,13 +21,13 @@ struct GrowthStories {
       #expect(server.ids.count == 20 * round)
       scene.on(scene.loop, run: 10) {
         // Those of former rounds are gone already.
-        for id in server.ids { #expect(scene.loop.attachFeeder(id, to: mailbox)) }
-        for id in server.ids.suffix(5) { scene.loop.detachFeeder(id, from: mailbox) }
+        for id in server.ids { #expect(scene.loop.feeders.attach(id, to: mailbox)) }
+        for id in server.ids.suffix(5) { scene.loop.feeders.detach(id, from: mailbox) }
       }
       #expect(feeders() == 15)
       for peer in peers { peer.finish() }
       scene.on(scene.loops[loop], run: 10) {
-        for id in server.ids { scene.loops[loop].close(id) }
+        for id in server.ids { scene.loops[loop].connections.close(id) }
       }
       #expect(feeders() == 0)
     }
@@ -42,16 +42,16 @@ struct GrowthStories {
       scene.on(scene.loop) {
         for number in 1...200 {
           let options = MailboxLimits(capacity: UInt32(200 * round + number))
-          guard let id = try? scene.loop.openMailbox(options, handler: handler) else {
+          guard let id = try? scene.loop.mailboxes.open(options, handler: handler) else {
             Issue.record("no mailbox with \(options)")
             continue
           }
-          scene.loop.closeMailbox(id)
+          scene.loop.mailboxes.close(id)
         }
       }
     }
     #expect(handler.ends.count == 1_000)
-    #expect(scene.loop.mailboxOptionSets == 200)
+    #expect(scene.loop.mailboxes.optionSetCount == 200)
     scene.end()
   }
 }

@@ -59,7 +59,7 @@ final class Wanderer: ConnectionHandler, @unchecked Sendable {
   private func keep(_ bytes: UnsafeRawBufferPointer, _ at: Int) {
     let from = history.random.below(bytes.count)
     let part = UnsafeRawBufferPointer(rebasing: bytes[from...])
-    kept.append((loop.takeReceived(part), at + from))
+    kept.append((loop.arena.take(part), at + from))
     while !kept.isEmpty, history.random.chance(40) {
       letGo(kept.remove(at: history.random.below(kept.count)))
     }
@@ -107,7 +107,7 @@ final class Wanderer: ConnectionHandler, @unchecked Sendable {
   override func closed(_ id: ConnectionID, _ reason: CloseReason) {
     told(id, "closed")
     tracks[id]?.closed = reason
-    if loop.isOpen(id) { history.fault("open at its closed") }
+    if loop.connections.isOpen(id) { history.fault("open at its closed") }
     actOnAny()
   }
 
@@ -125,26 +125,26 @@ final class Wanderer: ConnectionHandler, @unchecked Sendable {
   private func actOnce(_ id: ConnectionID) {
     switch history.random.below(100) {
     case ..<60: write(id)
-    case ..<64: loop.close(id)
+    case ..<64: loop.connections.close(id)
     case ..<67:
-      loop.reset(id)
+      loop.connections.reset(id)
       tracks[id]?.wasReset = true
-    case ..<72: loop.finishWriting(id)
+    case ..<72: loop.writer.finishWriting(id)
     case ..<78:
-      loop.pauseReading(id)
+      loop.reader.pause(id)
       if history.random.chance(80) {
-        _ = loop.startTimer(afterMilliseconds: UInt64(history.random.below(20))) {
-          [unowned self] in loop.resumeReading(id)
+        _ = loop.timers.start(afterMilliseconds: UInt64(history.random.below(20))) {
+          [unowned self] in loop.reader.resume(id)
         }
       }
-    case ..<84: loop.resumeReading(id)
-    case ..<88: loop.setHandler(id, self)
+    case ..<84: loop.reader.resume(id)
+    case ..<88: loop.connections.setHandler(id, self)
     case ..<92: history.connect(from: loop)
     case ..<96:
-      _ = loop.startTimer(afterMilliseconds: UInt64(history.random.below(30))) { [unowned self] in
+      _ = loop.timers.start(afterMilliseconds: UInt64(history.random.below(30))) { [unowned self] in
         actOnAny()
       }
-    default: _ = loop.name(of: id, peer: true)
+    default: _ = loop.connections.address(of: id, peer: true)
     }
   }
 
@@ -155,9 +155,9 @@ final class Wanderer: ConnectionHandler, @unchecked Sendable {
     guard track.sent + count <= history.stream.count else { return }
     let asMessage = history.random.chance(30)
     let result = history.stream[track.sent..<track.sent + count].withUnsafeBytes { bytes in
-      guard asMessage else { return loop.write(id, bytes) }
-      let block = EventLoop.newMessage(copying: bytes)
-      let result = loop.write(id, adopting: block)
+      guard asMessage else { return loop.writer.write(id, bytes) }
+      let block = MessageMemory.newMessage(copying: bytes)
+      let result = loop.writer.write(id, adopting: block)
       if result != .accepted { MessageBlock.release(block) }
       return result
     }
@@ -165,7 +165,7 @@ final class Wanderer: ConnectionHandler, @unchecked Sendable {
       tracks[id]!.sent += count
       if track.closed != nil || track.opened == 0 { history.fault("a write on a closed one") }
     }
-    if result == .wouldBlock, loop.queuedBytes(id) + count <= settings.queuedMax {
+    if result == .wouldBlock, loop.writer.queuedBytes(id) + count <= settings.queuedMax {
       history.fault("a write is refused, and there is room")
     }
   }
@@ -209,7 +209,7 @@ final class History {
   func connect(from loop: EventLoop) {
     guard connects < 12, let handler = handlers.first(where: { $0.loop === loop }) else { return }
     connects += 1
-    if let id = try? loop.connect(to: address, handler: handler) {
+    if let id = try? loop.connections.connect(to: address, handler: handler) {
       if handler.tracks[id] != nil { fault("an ID was used twice") }
       handler.tracks[id] = Wanderer.Track()
     }
@@ -222,13 +222,13 @@ final class History {
       world.perform(on: loop) { [self] in
         let request = ListenRequest(
           index: 0, address: address, backlog: 4, first: place == 0, handOver: !shared)
-        _ = try? loop.listen(request, handler: handlers[place])
+        _ = try? loop.acceptor.listen(request, handler: handlers[place])
       }
-      while world.step(until: world.now + 2_000_000), loops[0].connectionCount == 0 {}
+      while world.step(until: world.now + 2_000_000), loops[0].connections.count == 0 {}
     }
     if !shared {
       for (place, loop) in loops.enumerated().dropFirst() {
-        world.perform(on: loop) { [self] in loop.setListenerHandler(0, handlers[place]) }
+        world.perform(on: loop) { [self] in loop.acceptor.setHandler(0, handlers[place]) }
       }
     }
     for _ in 0..<4 {
@@ -255,7 +255,7 @@ final class History {
     for handler in handlers {
       let driver = world.driver(of: handler.loop)
       for (id, track) in handler.tracks where track.closed == nil && track.opened > 0 {
-        let (engine, own) = (handler.loop.queuedBytes(id), driver.queuedBytes(of: id.slot))
+        let (engine, own) = (handler.loop.writer.queuedBytes(id), driver.queuedBytes(of: id.slot))
         if engine != own { fault("\(engine) bytes queued, and \(own) in the driver") }
       }
     }
@@ -264,7 +264,7 @@ final class History {
   private func checkEnds() {
     var ends: [Int: [Int: Wanderer.Track]] = [:]
     for handler in handlers {
-      if handler.loop.connectionCount != 0 { fault("\(handler.loop.connectionCount) are left") }
+      if handler.loop.connections.count != 0 { fault("\(handler.loop.connections.count) are left") }
       for (id, track) in handler.tracks {
         if track.closed == nil { fault("\(id) was never closed") }
         if let link = track.link { ends[link.number, default: [:]][track.side] = track }

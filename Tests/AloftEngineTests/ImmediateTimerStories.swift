@@ -16,7 +16,7 @@ struct ImmediateTimerStories {
   @discardableResult
   private func start(_ delay: UInt64, period: UInt32 = 0, _ body: @escaping () -> Void) -> TimerID?
   {
-    try? scene.loop.startUserTimer(afterMilliseconds: delay, period: period, body)
+    try? scene.loop.timers.startForProgram(afterMilliseconds: delay, period: period, body)
   }
 
   @Test("A chain of them never sleeps, and each has a turn of its own")
@@ -72,9 +72,9 @@ struct ImmediateTimerStories {
       func timer(_ name: String, _ delay: UInt64) -> TimerID {
         start(delay) { waits[name] = (scene.world.now - begun) / 100_000 }!
       }
-      #expect(scene.loop.rearmTimer(timer("sooner", 10), afterMilliseconds: 0))
-      #expect(scene.loop.rearmTimer(timer("later", 0), afterMilliseconds: 10))
-      #expect(scene.loop.cancelTimer(timer("cancelled", 0)))
+      #expect(scene.loop.timers.rearm(timer("sooner", 10), afterMilliseconds: 0))
+      #expect(scene.loop.timers.rearm(timer("later", 0), afterMilliseconds: 10))
+      #expect(scene.loop.timers.cancel(timer("cancelled", 0)))
       _ = timer("in its place", 5)
     }
     #expect(waits == ["sooner": 0, "later": 106, "in its place": 56])

@@ -67,7 +67,7 @@ struct LineTests {
     let scene = try Scene()
     let raw = Script(scene.loop)
     let lines = Script(scene.loop) { $0.framing = .lines(max: 100) }
-    lines.onReceived = { id, _ in scene.loop.setHandler(id, raw) }
+    lines.onReceived = { id, _ in scene.loop.connections.setHandler(id, raw) }
     scene.listen(lines)
     let peer = scene.world.connectPeer(to: scene.address)
     scene.run(1)

@@ -65,7 +65,7 @@ final class MailboxHistory {
       loop.onMailboxFailed = { [unowned self, unowned loop] id, _ in
         if !handlesFailure(id, loop) { fail("a failure of \(id), which nobody knows") }
       }
-      loop.addMailboxClosedHook { [unowned self] id, _ in ends[id, default: 0] += 1 }
+      loop.mailboxes.addClosedHook { [unowned self] id, _ in ends[id, default: 0] += 1 }
     }
   }
 
@@ -94,7 +94,7 @@ final class MailboxHistory {
   private func handlesFailure(_ id: MailboxID, _ loop: EventLoop) -> Bool {
     guard let box = boxes.first(where: { $0.id == id }) else { return false }
     box.suspended = true
-    _ = loop.startTimer(afterMilliseconds: UInt64(random.below(5))) { [unowned self] in
+    _ = loop.timers.start(afterMilliseconds: UInt64(random.below(5))) { [unowned self] in
       resume(box)
     }
     return true
@@ -110,7 +110,7 @@ final class MailboxHistory {
 
   private func resume(_ box: Box) {
     box.suspended = false
-    box.loop.resumeMailbox(box.id, handler: random.chance(20) ? handler : nil)
+    box.loop.mailboxes.resume(box.id, handler: random.chance(20) ? handler : nil)
   }
 
   private func open(on loop: EventLoop) {
@@ -119,14 +119,14 @@ final class MailboxHistory {
     options.overflow = random.chance(25) && options.capacity > 0 ? .dropOldest : .refuse
     if random.chance(30) { (options.highWater, options.lowWater) = (4, 1) }
     options.turnMax = UInt32(random.in(1...8))
-    guard let id = try? loop.openMailbox(options, handler: handler, context: 5) else {
+    guard let id = try? loop.mailboxes.open(options, handler: handler, context: 5) else {
       return fail("no mailbox")
     }
     if boxes.contains(where: { $0.id == id }) { fail("an ID was used twice") }
     boxes.append(Box(id, loop, options))
     if random.chance(30) {
       watched.insert(id)
-      if !EventLoop.watchMailbox(id) { fail("not watched though open") }
+      if !MailboxAdmission.watch(id) { fail("not watched though open") }
     }
   }
 
@@ -143,13 +143,13 @@ final class MailboxHistory {
     case ..<80: sendWaiting(box)
     case ..<84:
       on(box) {
-        box.suspended = true; box.loop.suspendMailbox(box.id)
+        box.suspended = true; box.loop.mailboxes.suspend(box.id)
       }
     case ..<93: on(box) { [unowned self] in resume(box) }
     case ..<94:
       let drain = random.chance(60)
-      on(box) { box.loop.closeMailbox(box.id, drain: drain) }
-    default: if fault == .creditTwice { for _ in 0..<3 { EventLoop.giveBackCredit(box.id) } }
+      on(box) { box.loop.mailboxes.close(box.id, drain: drain) }
+    default: if fault == .creditTwice { for _ in 0..<3 { MailboxAdmission.returnCredit(box.id) } }
     }
   }
 
@@ -171,7 +171,7 @@ final class MailboxHistory {
     // Copies travel inline, and must keep their order with blocks.
     let result: SendResult
     if box.sent[stream] % 3 == 0 {
-      result = EventLoop.send(message, to: box.id, priority: UInt8(rank))
+      result = MessageRouter.send(message, to: box.id, priority: UInt8(rank))
     } else {
       result = message.withUnsafeBytes { box.id.send(copying: $0, priority: UInt8(rank)) }
     }
@@ -183,7 +183,7 @@ final class MailboxHistory {
       if box.loop.isCurrent { checkBound(box) }
     case .full: if box.options.capacity == 0 || box.options.overflow != .refuse { fail("full") }
     case .busy: fail("busy")
-    case .closed: if EventLoop.isOpen(box.id) { fail("closed, though open") }
+    case .closed: if MailboxAdmission.isOpen(box.id) { fail("closed, though open") }
     }
   }
 
@@ -195,7 +195,8 @@ final class MailboxHistory {
     let message = Message.carrying(UInt64(stream) << 32 | UInt64(number))
     nonisolated(unsafe) let history = self
     nonisolated(unsafe) var isTold = false
-    EventLoop.send(message, to: box.id, withinMilliseconds: UInt64(random.below(10))) { outcome in
+    WaitingSenders.send(message, to: box.id, withinMilliseconds: UInt64(random.below(10))) {
+      outcome in
       if isTold { history.fail("told twice") }
       isTold = true
       history.told += 1
@@ -215,7 +216,7 @@ final class MailboxHistory {
   }
 
   private func checkBound(_ box: Box) {
-    guard box.options.capacity > 0, let s = box.loop.mailboxStatistics(box.id) else { return }
+    guard box.options.capacity > 0, let s = box.loop.mailboxes.statistics(box.id) else { return }
     if s.depth > Int(box.options.capacity) {
       fail("\(s.depth) wait, of \(box.options.capacity)")
     }
@@ -257,7 +258,7 @@ final class MailboxHistory {
   private func depth(of box: Box) -> Int {
     box.loop.enterThread()
     defer { box.loop.leaveThread() }
-    return box.loop.mailboxStatistics(box.id)?.depth ?? 0
+    return box.loop.mailboxes.statistics(box.id)?.depth ?? 0
   }
 
   private func account() {
@@ -268,7 +269,7 @@ final class MailboxHistory {
     for box in boxes where box.closed != 1 { fail("\(box.id) was closed \(box.closed) times") }
     for id in watched where ends[id] != 1 { fail("the end was told \(ends[id] ?? 0) times") }
     for id in ends.keys where !watched.contains(id) { fail("an end told that nobody watched") }
-    if loops.contains(where: { $0.mailboxCount != 0 }) { fail("mailboxes are left") }
+    if loops.contains(where: { $0.mailboxes.count != 0 }) { fail("mailboxes are left") }
   }
 }
 

@@ -36,7 +36,7 @@ struct MailboxStories {
     let scene = try Scene(loops: 2)
     let handler = MailScript(in: scene.world)
     let id = scene.mailbox(handler, MailboxLimits(capacity: 10))
-    scene.on(scene.loop) { scene.loop.suspendMailbox(id) }
+    scene.on(scene.loop) { scene.loop.mailboxes.suspend(id) }
     var results: [SendResult] = []
     for loop in scene.loops {
       scene.on(loop, run: 5) { for n in 0..<8 { results.append(send(UInt64(n), to: id)) } }
@@ -44,7 +44,7 @@ struct MailboxStories {
     #expect(results.filter { $0 == .accepted }.count == 10)
     #expect(results.filter { $0 == .full }.count == 6)
     #expect(scene.statistics(id)?.depth == 10 && scene.statistics(id)?.refused == 6)
-    scene.on(scene.loop) { scene.loop.resumeMailbox(id) }
+    scene.on(scene.loop) { scene.loop.mailboxes.resume(id) }
     #expect(handler.got[id]?.count == 10)
     scene.on(scene.loops[1], run: 5) {
       for n in 0..<10 { #expect(send(UInt64(n), to: id) == .accepted) }
@@ -60,7 +60,7 @@ struct MailboxStories {
     let scene = try Scene(loops: 3)
     let handler = MailScript(in: scene.world)
     let id = scene.mailbox(handler, MailboxLimits(capacity: 4_096))
-    scene.on(scene.loop) { scene.loop.suspendMailbox(id) }
+    scene.on(scene.loop) { scene.loop.mailboxes.suspend(id) }
     for loop in scene.loops { scene.on(loop, run: 2) { #expect(send(1, to: id) == .accepted) } }
     // Within one turn a loop may keep up to an eighth of the capacity from the others, no more.
     var accepted = 0
@@ -80,7 +80,7 @@ struct MailboxStories {
       for (number, priority) in [(1, 1), (2, 3), (3, 3), (4, 0), (5, 1)] {
         #expect(send(UInt64(number), to: id, priority: UInt8(priority)) == .accepted)
       }
-      #expect(scene.loop.mailboxStatistics(id)?.dropped == 2)
+      #expect(scene.loop.mailboxes.statistics(id)?.dropped == 2)
     }
     #expect(handler.got[id] == [4, 1, 5])
     let statistics = try #require(scene.statistics(id))
@@ -130,7 +130,7 @@ struct MailboxStories {
     #expect(failures == [id] && handler.got[id] == [0, 1, 2])
     scene.on(scene.loop) { #expect(send(5, to: id) == .accepted) }
     #expect(scene.statistics(id)?.depth == 3)
-    scene.on(scene.loop) { scene.loop.resumeMailbox(id, handler: heir) }
+    scene.on(scene.loop) { scene.loop.mailboxes.resume(id, handler: heir) }
     #expect(heir.got[id] == [3, 4, 5] && handler.got[id] == [0, 1, 2])
     scene.end()
     #expect(heir.ends == [id: [.shutdown]] && handler.ends == [:])
@@ -157,7 +157,7 @@ struct MailboxStories {
       let id = scene.mailbox(handler)
       scene.world.perform(on: scene.loops[1]) {
         for n in 0..<20 { #expect(send(UInt64(n), to: id) == .accepted) }
-        scene.world.perform(on: scene.loops[0]) { scene.loops[0].closeMailbox(id, drain: drain) }
+        scene.world.perform(on: scene.loops[0]) { scene.loops[0].mailboxes.close(id, drain: drain) }
         // The gate is open until then.
         for n in 20..<30 { #expect(send(UInt64(n), to: id) == .accepted) }
       }
@@ -178,7 +178,7 @@ struct MailboxStories {
     let scene = try Scene(loops: 2)
     let handler = MailScript(in: scene.world)
     let first = scene.mailbox(handler)
-    scene.on(scene.loop) { scene.loop.closeMailbox(first) }
+    scene.on(scene.loop) { scene.loop.mailboxes.close(first) }
     let second = scene.mailbox(handler)
     #expect(first.slot == second.slot && first != second)
     let forged = [
@@ -194,8 +194,8 @@ struct MailboxStories {
         #expect(send(1, to: second) == .accepted)
       }
     }
-    for id in forged { #expect(send(1, to: id) == .closed && !EventLoop.isOpen(id)) }
-    #expect(EventLoop.isOpen(second) && handler.got[second] == [1, 1])
+    for id in forged { #expect(send(1, to: id) == .closed && !MailboxAdmission.isOpen(id)) }
+    #expect(MailboxAdmission.isOpen(second) && handler.got[second] == [1, 1])
     scene.end()
   }
 
@@ -204,12 +204,12 @@ struct MailboxStories {
     let scene = try Scene()
     let handler = MailScript(in: scene.world)
     var told: [MailboxID] = []
-    scene.loop.addMailboxClosedHook { id, _ in told.append(id) }
+    scene.loop.mailboxes.addClosedHook { id, _ in told.append(id) }
     let ids = (0..<3).map { _ in scene.mailbox(handler) }
-    #expect(EventLoop.watchMailbox(ids[0]) && EventLoop.watchMailbox(ids[0]))
-    scene.on(scene.loop) { for id in ids.prefix(2) { scene.loop.closeMailbox(id) } }
+    #expect(MailboxAdmission.watch(ids[0]) && MailboxAdmission.watch(ids[0]))
+    scene.on(scene.loop) { for id in ids.prefix(2) { scene.loop.mailboxes.close(id) } }
     #expect(told == [ids[0]])
-    #expect(!EventLoop.watchMailbox(ids[0]) && EventLoop.watchMailbox(ids[2]))
+    #expect(!MailboxAdmission.watch(ids[0]) && MailboxAdmission.watch(ids[2]))
     scene.end()
     #expect(told == [ids[0], ids[2]])
   }

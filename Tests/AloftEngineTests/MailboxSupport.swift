@@ -62,18 +62,18 @@ extension Scene {
   ) -> MailboxID {
     let loop = loop ?? self.loop
     var id = MailboxID(rawValue: 0)
-    on(loop) { id = try! loop.openMailbox(options, handler: handler, context: context) }
+    on(loop) { id = try! loop.mailboxes.open(options, handler: handler, context: context) }
     return id
   }
 
   func statistics(_ id: MailboxID) -> MailboxStatistics? {
     var result: MailboxStatistics?
     let loop = loops.first { $0.number == id.loop }!
-    on(loop) { result = loop.mailboxStatistics(id) }
+    on(loop) { result = loop.mailboxes.statistics(id) }
     return result
   }
 }
 
 func send(_ number: UInt64, to id: MailboxID, priority: UInt8 = 1) -> SendResult {
-  EventLoop.send(.carrying(number), to: id, priority: priority)
+  MessageRouter.send(.carrying(number), to: id, priority: priority)
 }

@@ -13,7 +13,7 @@ struct MessageStories {
     let scene = try Scene()
     let server = Script(scene.loop) { $0.framing = framing }
     let box = Box()
-    server.onReceived = { _, bytes in box.blocks.append(scene.loop.takeReceived(bytes)) }
+    server.onReceived = { _, bytes in box.blocks.append(scene.loop.arena.take(bytes)) }
     scene.listen(server)
     let peer = scene.world.connectPeer(to: scene.address)
     scene.run(1)
@@ -64,7 +64,7 @@ struct MessageStories {
     let server = Script(scene.loop)
     var arenas: Set<UInt> = []
     server.onReceived = { _, bytes in
-      let block = scene.loop.takeReceived(bytes)
+      let block = scene.loop.arena.take(bytes)
       arenas.insert(block.header.pointee.region)
       MessageBlock.release(block)
     }
@@ -107,9 +107,9 @@ struct MessageStories {
   func frames(whole: Bool) throws {
     let (scene, server, peer, box) = try taking(framing: .lengthPrefixed(max: 100_000))
     server.onReceived = { _, bytes in
-      box.blocks.append(scene.loop.takeReceived(bytes))
-      box.blocks.append(scene.loop.takeReceived(bytes))
-      box.blocks.append(scene.loop.takeReceived(.init(rebasing: bytes.dropFirst(bytes.count / 2))))
+      box.blocks.append(scene.loop.arena.take(bytes))
+      box.blocks.append(scene.loop.arena.take(bytes))
+      box.blocks.append(scene.loop.arena.take(.init(rebasing: bytes.dropFirst(bytes.count / 2))))
     }
     let frames = [pattern(3_000), pattern(70_000, from: 9), pattern(10, from: 3)]
     let stream = FramingTests.encoded(frames)
@@ -152,8 +152,10 @@ struct MessageStories {
     scene.on(scene.loop) {
       var at = 0
       for count in counts {
-        let block = pattern(count, from: at).withUnsafeBytes { EventLoop.newMessage(copying: $0) }
-        let result = scene.loop.write(server.ids[0], Message(adopting: block))
+        let block = pattern(count, from: at).withUnsafeBytes {
+          MessageMemory.newMessage(copying: $0)
+        }
+        let result = scene.loop.writer.write(server.ids[0], Message(adopting: block))
         #expect(result == .accepted)
         at += count
       }
@@ -182,11 +184,12 @@ struct MessageStories {
       for framed in [true, false, true, false] {
         while true {
           let block = pattern(4_000, from: accepted).withUnsafeBytes {
-            EventLoop.newMessage(copying: $0)
+            MessageMemory.newMessage(copying: $0)
           }
           let result =
             framed
-            ? scene.loop.writeFrame(id, adopting: block) : scene.loop.write(id, adopting: block)
+            ? scene.loop.writer.writeFrame(id, adopting: block)
+            : scene.loop.writer.write(id, adopting: block)
           guard result == .accepted else {
             #expect(result == .wouldBlock)
             #expect(Array(UnsafeRawBufferPointer(block.bytes)) == pattern(4_000, from: accepted))
@@ -194,7 +197,7 @@ struct MessageStories {
             break
           }
           accepted += 4_000
-          #expect(scene.loop.queuedBytes(id) <= 10_000)
+          #expect(scene.loop.writer.queuedBytes(id) <= 10_000)
         }
       }
     }
@@ -202,10 +205,10 @@ struct MessageStories {
     // All that the peer does not take is in the driver's queue, within its limit.
     #expect(scene.loop.messages.countBlocksOut() == before)
     scene.on(scene.loop) {
-      scene.loop.reset(server.ids[0])
-      let block = EventLoop.newMessage(count: 5_000)
-      #expect(scene.loop.write(server.ids[0], adopting: block) == .closed)
-      let result = scene.loop.write(server.ids[0], Message(adopting: block))
+      scene.loop.connections.reset(server.ids[0])
+      let block = MessageMemory.newMessage(count: 5_000)
+      #expect(scene.loop.writer.write(server.ids[0], adopting: block) == .closed)
+      let result = scene.loop.writer.write(server.ids[0], Message(adopting: block))
       #expect(result == .closed)
     }
     #expect(scene.loop.messages.countBlocksOut() == before)

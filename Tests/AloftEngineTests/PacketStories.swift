@@ -33,7 +33,7 @@ struct PacketStories {
   }
 
   private static func block(_ message: Keeper.Received) -> MessageBlock {
-    let block = message.bytes.withUnsafeBytes { EventLoop.newMessage(copying: $0) }
+    let block = message.bytes.withUnsafeBytes { MessageMemory.newMessage(copying: $0) }
     block.header.pointee.tag = message.tag
     return block
   }
@@ -59,7 +59,7 @@ struct PacketStories {
           let block = Self.block(message)
           let isShared = number % 5 == 0
           if isShared { MessageBlock.retain(block) }
-          #expect(EventLoop.send(block, to: id) == .accepted)
+          #expect(MessageRouter.send(block, to: id) == .accepted)
           if isShared { MessageBlock.release(block) }
         }
       }

@@ -246,7 +246,7 @@ struct PoolEndStories {
       scene.run(1)
       #expect(things.drainedCount == 1)
     }
-    #expect(scene.loop.listedPools <= 16)
+    #expect(scene.loop.homePools.listedCount <= 16)
     scene.end()
   }
 }

@@ -44,9 +44,9 @@ struct PromisedRoomStories {
     func send(_ count: Int) {
       let bytes = [UInt8](repeating: patternByte(sent.count), count: count)
       sent += bytes
-      let block: MessageBlock = bytes.withUnsafeBytes { EventLoop.newMessage(copying: $0) }
+      let block: MessageBlock = bytes.withUnsafeBytes { MessageMemory.newMessage(copying: $0) }
       if posts {
-        #expect(EventLoop.post(block, to: server.ids[0]) == .accepted)
+        #expect(PostedCall.send(.post(block), to: server.ids[0]) == .accepted)
       } else {
         withGroup { _ = names.broadcast(Message(adopting: block), to: $0) }
       }
@@ -57,7 +57,7 @@ struct PromisedRoomStories {
       guard left > 0 else { return }
       let goOn: @Sendable (WaitOutcome) -> Void = { [self] outcome in
         #expect(outcome == .accepted)
-        _ = EventLoop.current?.startTimer(afterMilliseconds: 3) { [self] in
+        _ = EventLoop.current?.timers.start(afterMilliseconds: 3) { [self] in
           for size in sizes { send(size) }
           bursts += 1
           run(left - 1, of: sizes)
@@ -148,8 +148,8 @@ struct PromisedRoomStories {
     stage.scene.on(stage.scene.loop, run: 1_500) {
       #expect(stage.server.write(id, [1]) == .wouldBlock)
       switch way {
-      case 0: stage.scene.loop.close(id)
-      case 1: stage.scene.loop.finishWriting(id)
+      case 0: stage.scene.loop.connections.close(id)
+      case 1: stage.scene.loop.writer.finishWriting(id)
       default: RuntimeShutdown.begin(stage.scene.loops, within: 30_000)
       }
     }
@@ -169,7 +169,7 @@ struct PromisedRoomStories {
     for expected in [nil, CloseReason.system(errno: 105)] {
       stage.scene.on(stage.scene.loop) {
         for _ in 0..<40 {
-          let block: MessageBlock = EventLoop.newMessage(count: 1 << 20)
+          let block: MessageBlock = MessageMemory.newMessage(count: 1 << 20)
           stage.withGroup { _ = stage.names.broadcast(Message(adopting: block), to: $0) }
         }
       }
@@ -186,12 +186,12 @@ struct PromisedRoomStories {
     let id: MailboxID = scene.mailbox(script, MailboxLimits(capacity: 1))
     scene.on(scene.loop) {
       stage.join(.mailbox(id.rawValue))
-      scene.loop.suspendMailbox(id)
+      scene.loop.mailboxes.suspend(id)
     }
     stage.start(senders: 8, on: loop, bursts: 2, of: [8])
     // The first broadcast has found room, and left its promise over.
     scene.on(scene.loops[loop]) { for _ in 0..<5 { stage.send(8) } }
-    scene.on(scene.loop, run: 100) { scene.loop.resumeMailbox(id) }
+    scene.on(scene.loop, run: 100) { scene.loop.mailboxes.resume(id) }
     #expect(stage.bursts == 16 && script.got[id]?.count == 17)
     stage.end()
   }
@@ -200,14 +200,14 @@ struct PromisedRoomStories {
   func idle(talks: Bool) throws {
     let scene = try Scene()
     let server = Script(scene.loop) { $0.idleTimeout = 100 }
-    server.onOpened = { scene.loop.pauseReading($0) }
+    server.onOpened = { scene.loop.reader.pause($0) }
     scene.listen(server)
     let peer: SimPeer = scene.world.connectPeer(to: scene.address)
     scene.run(5)
     if talks { peer.send([1]) }
     scene.run(1_000)
     #expect(server.reason() == (talks ? nil : .idleTimeout))
-    scene.on(scene.loop, run: 110) { scene.loop.resumeReading(server.ids[0]) }
+    scene.on(scene.loop, run: 110) { scene.loop.reader.resume(server.ids[0]) }
     #expect(server.reason() == .idleTimeout && server.received() == (talks ? [1] : []))
     scene.end()
   }

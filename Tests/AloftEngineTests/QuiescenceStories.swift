@@ -55,7 +55,7 @@ struct QuiescenceStories {
 
   private func answer(_ client: ConnectionID) {
     let block: MessageBlock = Message.carrying(1).take()
-    if EventLoop.post(block, to: client) != .accepted { MessageBlock.release(block) }
+    if PostedCall.send(.post(block), to: client) != .accepted { MessageBlock.release(block) }
   }
 
   /// Without the close, a client with the default `draining` is reset and counted.
@@ -100,7 +100,7 @@ struct QuiescenceStories {
       let pool: PoolCoordinator = try startPool()
       return { left in
         let borrower = Borrower { lease in
-          _ = pool.loop.startTimer(afterMilliseconds: 1) {
+          _ = pool.loop.timers.start(afterMilliseconds: 1) {
             next(left)
             _ = pool.giveBack(lease)
           }
@@ -110,7 +110,7 @@ struct QuiescenceStories {
     case .hold:
       return { left in
         guard (try? loops[0].holds.take()) != nil else { return }
-        _ = loops[0].startTimer(afterMilliseconds: 1) {
+        _ = loops[0].timers.start(afterMilliseconds: 1) {
           next(left)
           #expect(loops[0].holds.release())
         }
@@ -133,7 +133,7 @@ struct QuiescenceStories {
   @Test("A client is told `draining` as soon as its chain is over", arguments: Step.allCases)
   func chain(of kind: Step) throws {
     try answerAfter(500, kind)
-    server.onDraining = scene.loop.close
+    server.onDraining = scene.loop.connections.close
     let client: SimPeer = connect(asks: true)
     #expect((450..<1_200).contains(shutDown(within: 60_000)))
     #expect(client.received.count == 8 && client.error == 0 && notice.isEmpty)
@@ -171,7 +171,7 @@ struct QuiescenceStories {
   @Test("Without its own `draining`, a client has half of the limit for work that nobody sees")
   func unseenWork() {
     server.onReceived = { id, _ in
-      _ = scene.loop.startTimer(afterMilliseconds: 3_900) { answer(id) }
+      _ = scene.loop.timers.start(afterMilliseconds: 3_900) { answer(id) }
     }
     let client: SimPeer = connect(asks: true)
     scene.world.after(nanoseconds: 1_000_000_000) { client.send([2]) }
@@ -205,7 +205,7 @@ struct QuiescenceStories {
   @Test("A client that its program closes beside work counts if it is answered later")
   func closedAtHalfTime() throws {
     try answerAfter(1_200, .message)
-    server.onDraining = scene.loop.close
+    server.onDraining = scene.loop.connections.close
     let clients: [SimPeer] = [connect(asks: true), connect(asks: false)]
     #expect(shutDown(within: 2_000) < 1_500)
     #expect(clients.allSatisfy(\.received.isEmpty) && report == "cut off 1 connection")
@@ -223,7 +223,7 @@ struct QuiescenceStories {
       }
       pool.wait(borrower, timeout: 0)
     }
-    server.onDraining = scene.loop.close
+    server.onDraining = scene.loop.connections.close
     server.onClosed = { _, _ in _ = held.map { pool.giveBack($0) } }
     _ = connect(asks: false)
     let waited: Double = shutDown(within: 8_000)
@@ -238,7 +238,7 @@ struct QuiescenceStories {
     let holds: ShutdownHolds = scene.loop.holds
     func renew(_ count: Int) {
       #expect(throws: Never.self) { try holds.take() }
-      _ = scene.loop.startTimer(afterMilliseconds: 500) {
+      _ = scene.loop.timers.start(afterMilliseconds: 500) {
         if count > 1 { renew(count - 1) } else { answerAndClose(server.ids[0]) }
         #expect(holds.release())
       }
@@ -264,7 +264,7 @@ struct QuiescenceStories {
     var left: Int = 12
     func sendPieces(to id: ConnectionID) {
       while left > 0, server.write(id, pattern(200_000)) == .accepted { left -= 1 }
-      if left == 0 { scene.loop.close(id) }
+      if left == 0 { scene.loop.connections.close(id) }
     }
     server.onReceived = { id, _ in sendPieces(to: id) }
     server.onWritable = sendPieces
@@ -298,9 +298,9 @@ struct QuiescenceStories {
   func steadySender() {
     let mailbox: MailboxID = scene.mailbox(MailScript(in: scene.world), on: scene.loops[1])
     scene.on(scene.loop) {
-      _ = scene.loop.startTimer(afterMilliseconds: 1, period: 1) { _ = send(0, to: mailbox) }
+      _ = scene.loop.timers.start(afterMilliseconds: 1, period: 1) { _ = send(0, to: mailbox) }
     }
-    server.onDraining = scene.loop.close
+    server.onDraining = scene.loop.connections.close
     _ = connect(asks: false)
     #expect(shutDown(within: 60_000) < 100 && notice.isEmpty)
     scene.end()

@@ -18,7 +18,7 @@ struct ReturningStories {
     if way == .ownListeners {
       scene.listen(servers[1], on: scene.loops[1], first: false, backlog: 1_024)
     } else if way == .handedOver {
-      scene.on(scene.loops[1]) { scene.loops[1].setListenerHandler(0, servers[1]) }
+      scene.on(scene.loops[1]) { scene.loops[1].acceptor.setHandler(0, servers[1]) }
     }
     return servers
   }
@@ -48,8 +48,8 @@ struct ReturningStories {
       }
     }
     scene.on(scene.loop, run: 0) {
-      for id in leaving { EventLoop.monitor(id, EndWatch { _ in monitored += 1 }) }
-      for id in leaving { scene.loop.reset(id) }
+      for id in leaving { EndWatch.monitor(id, EndWatch { _ in monitored += 1 }) }
+      for id in leaving { scene.loop.connections.reset(id) }
       peers += Self.connect(100, scene)
       for peer in peers.suffix(100) { peer.send([1]) }
     }
@@ -72,10 +72,10 @@ struct ReturningStories {
     server.onClosed = { id, _ in
       ends.append(id)
       scene.world.spend(nanoseconds: 1_000_000)
-      if ends.count + 99 < leaving.count { scene.loop.reset(leaving[ends.count + 99]) }
+      if ends.count + 99 < leaving.count { scene.loop.connections.reset(leaving[ends.count + 99]) }
     }
     scene.on(scene.loop, run: 2_000) {
-      for id in leaving.prefix(100) { scene.loop.reset(id) }
+      for id in leaving.prefix(100) { scene.loop.connections.reset(id) }
       peers += Self.connect(1, scene)
     }
     #expect(ends == leaving && (100..<400).contains(endsBeforeOpen))
@@ -93,14 +93,14 @@ struct ReturningStories {
     var new: [SimPeer] = []
     server.onClosed = { _, _ in scene.world.spend(nanoseconds: 1_000_000) }
     scene.on(scene.loop, run: 50) {
-      for id in server.ids { scene.loop.reset(id) }
+      for id in server.ids { scene.loop.connections.reset(id) }
       new = Self.connect(10, scene)
     }
     #expect(server.ids.count == Self.crowd)
     scene.on(scene.loop, run: 1_000) {
       switch event {
       case .peerResets: for peer in new { peer.reset() }
-      case .listenerCloses: scene.loop.closeListener(0)
+      case .listenerCloses: scene.loop.acceptor.close(0)
       case .loopDrains: RuntimeShutdown.begin(scene.loops, within: 60_000)
       case .loopStops: scene.loop.requestStop()
       }
@@ -123,7 +123,7 @@ struct ReturningStories {
     let before: Int = servers[1].ids.count
     servers[0].onClosed = { _, _ in scene.world.spend(nanoseconds: 1_000_000) }
     scene.on(scene.loop, run: 500) {
-      for id in servers[0].ids { scene.loop.reset(id) }
+      for id in servers[0].ids { scene.loop.connections.reset(id) }
       scene.world.driver(of: scene.loop).hasLostCore = true
       peers += Self.connect(40, scene)
     }

@@ -68,13 +68,13 @@ struct RoomStories {
     let id: MailboxID = scene.mailbox(script, MailboxLimits(capacity: 1))
     scene.on(scene.loop) {
       feed.withGroup { try? feed.names.join($0, .mailbox(id.rawValue)) }
-      scene.loop.suspendMailbox(id)
+      scene.loop.mailboxes.suspend(id)
       #expect(send(1, to: id) == .accepted)
     }
     scene.on(scene.loops[1], run: 100) { feed.next(within: 50) }
     scene.on(scene.loops[1], run: 100) { feed.next(within: 5_000) }
     #expect(feed.outcomes == [.timedOut])
-    scene.on(scene.loop, run: 10) { scene.loop.resumeMailbox(id) }
+    scene.on(scene.loop, run: 10) { scene.loop.mailboxes.resume(id) }
     #expect(feed.outcomes == [.timedOut, .accepted] && script.got[id]?.prefix(2) == [1, 7])
     withExtendedLifetime(feed) { scene.end() }
   }

@@ -23,7 +23,7 @@ struct ShutdownStories {
 
     func depart(within milliseconds: UInt64) -> UInt64 {
       onDeparture()
-      _ = loop.startTimer(afterMilliseconds: 30) { [loop] in loop.shutdown.node = nil }
+      _ = loop.timers.start(afterMilliseconds: 30) { [loop] in loop.shutdown.node = nil }
       return 100
     }
 
@@ -54,10 +54,10 @@ struct ShutdownStories {
   private func connectUpstream(_ handler: Script, in scene: Scene) -> Script {
     let upstream = Script(scene.loop)
     upstream.isInternal = true
-    upstream.onEnded = { scene.loop.close($0) }
+    upstream.onEnded = { scene.loop.connections.close($0) }
     scene.listen(upstream, index: 1, at: Self.upstreamAddress)
     scene.on(handler.loop, run: 5) {
-      _ = try? handler.loop.connect(to: Self.upstreamAddress, handler: handler)
+      _ = try? handler.loop.connections.connect(to: Self.upstreamAddress, handler: handler)
     }
     return upstream
   }
@@ -75,15 +75,15 @@ struct ShutdownStories {
     let opened = Script(scene.loops[1])
     opened.onDraining = {
       steps.append("opened")
-      opened.loop.close($0)
+      opened.loop.connections.close($0)
     }
     _ = connectUpstream(opened, in: scene)
     let server = Script(scene.loop)
     server.onDraining = { id in
-      _ = scene.loop.startTimer(afterMilliseconds: 500) {
+      _ = scene.loop.timers.start(afterMilliseconds: 500) {
         steps.append("client")
         for number in 0..<UInt64(50) { #expect(send(number, to: mailbox) == .accepted) }
-        scene.loop.close(id)
+        scene.loop.connections.close(id)
       }
     }
     scene.listen(server)
@@ -110,7 +110,9 @@ struct ShutdownStories {
     scene.on(scene.loop, run: 5) {
       let request = ListenRequest(
         index: 1, address: Self.upstreamAddress, backlog: 1, first: true, handOver: false)
-      #expect(throws: AloftError.runtimeClosed) { try scene.loop.listen(request, handler: server) }
+      #expect(throws: AloftError.runtimeClosed) {
+        try scene.loop.acceptor.listen(request, handler: server)
+      }
     }
     #expect(late.error == -111 && !client.hasEnded && scene.loop.isRunning)
     scene.end()
@@ -122,14 +124,18 @@ struct ShutdownStories {
     let elsewhere: EventLoop = try scene.world.makeLoops(
       1, process: SimProcess(), options: scene.loop.options)[0]
     let other = Script(elsewhere)
-    other.onEnded = { elsewhere.close($0) }
+    other.onEnded = { elsewhere.connections.close($0) }
     scene.listen(other, on: elsewhere)
     let opened = Script(scene.loop)
     opened.onDraining = {
-      if opened.ids.count == 1 { _ = try? scene.loop.connect(to: scene.address, handler: opened) }
-      scene.loop.close($0)
+      if opened.ids.count == 1 {
+        _ = try? scene.loop.connections.connect(to: scene.address, handler: opened)
+      }
+      scene.loop.connections.close($0)
     }
-    scene.on(scene.loop, run: 5) { _ = try? scene.loop.connect(to: scene.address, handler: opened) }
+    scene.on(scene.loop, run: 5) {
+      _ = try? scene.loop.connections.connect(to: scene.address, handler: opened)
+    }
     #expect(shutDown(scene, within: 60_000) < 100)
     for place in 0..<2 { #expect(opened.told(place) == [.opened, .draining, .closed(.local)]) }
     #expect(ShutdownReport(of: scene.loops).isClean)
@@ -146,7 +152,7 @@ struct ShutdownStories {
       _ = send(number + 1, to: id)
     }
     scene.on(scene.loop) {
-      scene.loop.suspendMailbox(suspended)
+      scene.loop.mailboxes.suspend(suspended)
       for id in [busy, suspended, suspended] { _ = send(0, to: id) }
     }
     var departedMs: Double = 0
@@ -176,7 +182,7 @@ struct ShutdownStories {
       return LeaseHandle(pool: home.number, slot: taken.slot, generation: taken.generation)
     }
     scene.on(scene.loop) {
-      _ = scene.loop.startTimer(afterMilliseconds: 8_000) { #expect(home.giveBack(leases[0])) }
+      _ = scene.loop.timers.start(afterMilliseconds: 8_000) { #expect(home.giveBack(leases[0])) }
     }
     #expect((20_000..<20_100).contains(shutDown(scene, within: 20_000)))
     #expect("\(ShutdownReport(of: scene.loops))" == "cut off 1 lease")
@@ -188,7 +194,7 @@ struct ShutdownStories {
   func limit() throws {
     let scene: Scene = try Scene(loops: 2)
     let (server, opened): (Script, Script) = (Script(scene.loop), Script(scene.loops[1]))
-    opened.onDraining = { opened.loop.close($0) }
+    opened.onDraining = { opened.loop.connections.close($0) }
     _ = connectUpstream(opened, in: scene)
     scene.listen(server)
     let client: SimPeer = scene.world.connectPeer(to: scene.address)
@@ -205,10 +211,10 @@ struct ShutdownStories {
     let scene: Scene = try Scene()
     let (server, mail): (Script, MailScript) = (Script(scene.loop), MailScript(in: scene.world))
     let mailbox: MailboxID = scene.mailbox(mail)
-    server.onDraining = scene.loop.close
+    server.onDraining = scene.loop.connections.close
     mail.onReceived = { _, _ in
       server.write(server.ids[0], pattern(20_000))
-      if scene.loop.queuedBytes(server.ids[0]) > 0 { scene.loop.suspendMailbox(mailbox) }
+      if scene.loop.writer.queuedBytes(server.ids[0]) > 0 { scene.loop.mailboxes.suspend(mailbox) }
     }
     scene.listen(server)
     let client: SimPeer = scene.world.connectPeer(to: scene.address)
@@ -216,8 +222,10 @@ struct ShutdownStories {
     scene.run(5)
     scene.on(scene.loop) {
       for number in 0..<UInt64(20) { _ = send(number, to: mailbox) }
-      _ = scene.loop.startTimer(afterMilliseconds: 10, period: 10) {
-        if scene.loop.queuedBytes(server.ids[0]) == 0 { scene.loop.resumeMailbox(mailbox) }
+      _ = scene.loop.timers.start(afterMilliseconds: 10, period: 10) {
+        if scene.loop.writer.queuedBytes(server.ids[0]) == 0 {
+          scene.loop.mailboxes.resume(mailbox)
+        }
       }
     }
     scene.world.after(nanoseconds: 3_000_000_000) { client.reads = true }
@@ -231,7 +239,7 @@ struct ShutdownStories {
     let scene: Scene = try Scene()
     let server = Script(scene.loop) { $0.stallTimeout = 1_000 }
     server.onOpened = { server.write($0, pattern(100_000)) }
-    server.onDraining = scene.loop.close
+    server.onDraining = scene.loop.connections.close
     scene.listen(server)
     let client: SimPeer = scene.world.connectPeer(to: scene.address)
     client.reads = false
@@ -245,7 +253,7 @@ struct ShutdownStories {
   func overdueAtOnce(posts: Bool) throws {
     let scene: Scene = try Scene(loops: 2)
     let (names, server): (Names, Script) = (Names(loops: scene.loops), Script(scene.loop))
-    server.onDraining = scene.loop.close
+    server.onDraining = scene.loop.connections.close
     scene.listen(server)
     let client: SimPeer = scene.world.connectPeer(to: scene.address)
     scene.run(5)
@@ -258,7 +266,7 @@ struct ShutdownStories {
       }
       for _ in 0..<1_000 where posts {
         let block: MessageBlock = Message.carrying(1).take()
-        let isAccepted: Bool = EventLoop.post(block, to: id) == .accepted
+        let isAccepted: Bool = PostedCall.send(.post(block), to: id) == .accepted
         if isAccepted { accepted += 1 } else { MessageBlock.release(block) }
       }
       RuntimeShutdown.begin(scene.loops, within: 1)
@@ -292,7 +300,7 @@ struct ShutdownStories {
     let mailbox: MailboxID = scene.mailbox(mail, on: scene.loops[1])
     var asked: [ConnectionID] = []
     server.onReceived = { id, _ in #expect(send(id.rawValue, to: mailbox) == .accepted) }
-    server.onDraining = { if server.bytes[$0] == nil { scene.loop.close($0) } }
+    server.onDraining = { if server.bytes[$0] == nil { scene.loop.connections.close($0) } }
     mail.onReceived = { _, client in
       scene.world.perform(on: scene.loop) {
         asked.append(ConnectionID(rawValue: client))
@@ -301,17 +309,17 @@ struct ShutdownStories {
     }
     upstream.onReceived = { id, bytes in
       let answers: [UInt8] = Array(bytes)
-      _ = scene.loop.startTimer(afterMilliseconds: random.next() % 80) {
+      _ = scene.loop.timers.start(afterMilliseconds: random.next() % 80) {
         upstream.write(id, answers)
       }
     }
     opened.onReceived = { _, bytes in
       for client in bytes.map({ _ in asked.removeFirst() }) {
         server.write(client, [2])
-        scene.loop.close(client)
+        scene.loop.connections.close(client)
       }
     }
-    opened.onDraining = { scene.loop.close($0) }
+    opened.onDraining = { scene.loop.connections.close($0) }
     scene.listen(server)
     var clients: [SimPeer] = []
     for _ in 0..<30 {

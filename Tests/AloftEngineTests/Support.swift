@@ -82,16 +82,16 @@ final class Script: ConnectionHandler, @unchecked Sendable {
 
   @discardableResult
   func write(_ id: ConnectionID, _ bytes: [UInt8]) -> WriteResult {
-    bytes.withUnsafeBytes { loop.write(id, $0) }
+    bytes.withUnsafeBytes { loop.writer.write(id, $0) }
   }
 
   @discardableResult
   func writeFrame(_ id: ConnectionID, _ bytes: [UInt8]) -> WriteResult {
-    bytes.withUnsafeBytes { loop.writeFrame(id, $0) }
+    bytes.withUnsafeBytes { loop.writer.writeFrame(id, $0) }
   }
 
   /// Writes back what comes.
-  func echo() { onReceived = { [unowned self] id, bytes in _ = loop.write(id, bytes) } }
+  func echo() { onReceived = { [unowned self] id, bytes in _ = loop.writer.write(id, bytes) } }
 }
 
 /// A world with one process of loops, and a place to listen.
@@ -138,7 +138,9 @@ final class Scene {
       index: index, address: address ?? self.address, backlog: backlog, first: first,
       handOver: handOver)
     on(loop ?? self.loop) {
-      #expect(throws: Never.self) { try (loop ?? self.loop).listen(request, handler: handler) }
+      #expect(throws: Never.self) {
+        try (loop ?? self.loop).acceptor.listen(request, handler: handler)
+      }
     }
   }
 
@@ -146,7 +148,7 @@ final class Scene {
   func end(_ location: SourceLocation = #_sourceLocation) {
     world.end()
     #expect(world.violations == [], sourceLocation: location)
-    for loop in loops { #expect(loop.connectionCount == 0, sourceLocation: location) }
+    for loop in loops { #expect(loop.connections.count == 0, sourceLocation: location) }
     #expect(process.descriptorsUsed == 0, sourceLocation: location)
   }
 }

@@ -59,7 +59,7 @@ struct ThreadLaneStories {
   private static func flooded(capacity: UInt32 = 0, loops: Int = 1) throws -> Stage {
     let stage = try Stage(capacity: capacity, loops: loops)
     stage.flood()
-    try #require(stage.loop.threadLaneCount == 1)
+    try #require(stage.loop.threadLanes.count == 1)
     return stage
   }
 
@@ -70,7 +70,7 @@ struct ThreadLaneStories {
     let id: MailboxID = stage.scene.mailbox(keeper)
     let sent: [[UInt8]] = (0...64).map { pattern($0, from: $0) }
     for bytes in sent { #expect(bytes.withUnsafeBytes { id.send(copying: $0) } == .accepted) }
-    #expect(stage.loop.inbox.depth == 1)
+    #expect(stage.loop.transport.rings.depth == 1)
     stage.scene.run(1)
     #expect(keeper.got[id] == sent.map { .init(tag: 0, bytes: $0) })
     #expect(stage.loop.messages.countBlocksOut() == 1, "what is received into")
@@ -133,7 +133,7 @@ struct ThreadLaneStories {
     let stage: Stage = try Self.flooded(capacity: 8_192)
     stage.copy(1)
     stage.sleep(times: 9)
-    #expect(stage.loop.threadLaneCount == 0)
+    #expect(stage.loop.threadLanes.count == 0)
     let barriers: Int = stage.driver.barriers
     stage.sleep(times: 20)
     #expect(stage.driver.barriers == barriers)
@@ -146,7 +146,7 @@ struct ThreadLaneStories {
     let stage: Stage = try Self.flooded(capacity: 8_192)
     stage.copy(1)
     stage.scene.run(1_000)
-    #expect(stage.loop.threadLaneCount == 0)
+    #expect(stage.loop.threadLanes.count == 0)
     stage.scene.end()
   }
 
@@ -166,7 +166,7 @@ struct ThreadLaneStories {
     var ids: [MailboxID] = []
     stage.scene.on(stage.loop) {
       ids = (0..<1_100).map { _ in
-        try! stage.loop.openMailbox(
+        try! stage.loop.mailboxes.open(
           MailboxLimits(capacity: 4_096), handler: stage.script, context: 0)
       }
     }
@@ -185,9 +185,9 @@ struct ThreadLaneStories {
   func stale() throws {
     let stage: Stage = try Self.flooded(capacity: 8_192)
     stage.copy(1)
-    stage.scene.on(stage.loop) { stage.loop.closeMailbox(stage.id) }
+    stage.scene.on(stage.loop) { stage.loop.mailboxes.close(stage.id) }
     let successor: MailboxID = stage.scene.mailbox(stage.script, MailboxLimits(capacity: 1))
-    try #require(successor.slot == stage.id.slot && stage.loop.threadLaneCount == 1)
+    try #require(successor.slot == stage.id.slot && stage.loop.threadLanes.count == 1)
     #expect(stage.copy(1) == 0)
     let results: [SendResult] = (0..<2).map {
       withUnsafeBytes(of: $0) { successor.send(copying: $0) }
@@ -213,7 +213,7 @@ struct ThreadLaneStories {
     stage.driver.hasBarrier = false
     stage.copy(500)
     stage.scene.run(1)
-    #expect(stage.loop.threadLaneCount == 0)
+    #expect(stage.loop.threadLanes.count == 0)
     let barriers: Int = stage.driver.barriers
     stage.flood()
     #expect(stage.got == stage.sent && stage.driver.barriers == barriers)
@@ -223,7 +223,7 @@ struct ThreadLaneStories {
   @Test("A mailbox that is drained gets what is in the lane, and then refuses")
   func drain() throws {
     let stage: Stage = try Self.flooded()
-    stage.scene.world.perform(on: stage.loop) { stage.loop.closeMailbox(stage.id, drain: true) }
+    stage.scene.world.perform(on: stage.loop) { stage.loop.mailboxes.close(stage.id, drain: true) }
     stage.copy(2_000)
     stage.scene.run(10)
     #expect(stage.got == stage.sent && stage.script.drains == [stage.id])
@@ -251,6 +251,6 @@ struct ThreadLaneStories {
     stage.scene.end()
     let counts = stage.scene.loops.mailCounts
     #expect(counts.handled - before + counts.dropped + counts.dead == 2_000)
-    #expect(stage.loop.threadLaneCount == 0 && stage.copy(1) == 0)
+    #expect(stage.loop.threadLanes.count == 0 && stage.copy(1) == 0)
   }
 }

@@ -15,7 +15,7 @@ struct TimerStories {
       var fired: [UInt64] = []
       scene.on(scene.loop, run: delay + 5) {
         begun = scene.world.now
-        _ = scene.loop.startTimer(afterMilliseconds: UInt64(delay)) {
+        _ = scene.loop.timers.start(afterMilliseconds: UInt64(delay)) {
           fired.append(scene.world.now)
         }
       }
@@ -31,14 +31,14 @@ struct TimerStories {
     var fired: [UInt64] = []
     var id: TimerID?
     scene.on(scene.loop, run: 200) {
-      id = scene.loop.startTimer(afterMilliseconds: 10, period: 20) {
+      id = scene.loop.timers.start(afterMilliseconds: 10, period: 20) {
         fired.append(scene.world.now)
-        if fired.count == 5 { #expect(scene.loop.cancelTimer(id!)) }
+        if fired.count == 5 { #expect(scene.loop.timers.cancel(id!)) }
       }
     }
     #expect(fired.count == 5)
     #expect(zip(fired, fired.dropFirst()).allSatisfy { $1 - $0 == 20_000_000 })
-    scene.on(scene.loop) { #expect(!scene.loop.cancelTimer(id!)) }
+    scene.on(scene.loop) { #expect(!scene.loop.timers.cancel(id!)) }
     scene.end()
   }
 
@@ -48,7 +48,7 @@ struct TimerStories {
     var log: [String] = []
     var ids: [String: TimerID] = [:]
     func start(_ name: String, _ delay: UInt64, _ body: @escaping () -> Void = {}) {
-      ids[name] = scene.loop.startTimer(afterMilliseconds: delay) {
+      ids[name] = scene.loop.timers.start(afterMilliseconds: delay) {
         log.append(name)
         body()
       }
@@ -56,16 +56,16 @@ struct TimerStories {
     scene.on(scene.loop, run: 100) {
       start("first", 10) {
         // Due in the same tick: still there to be cancelled and moved.
-        #expect(scene.loop.cancelTimer(ids["same"]!))
-        #expect(scene.loop.rearmTimer(ids["moved"]!, afterMilliseconds: 30))
-        #expect(!scene.loop.cancelTimer(ids["first"]!))
-        #expect(!scene.loop.rearmTimer(ids["first"]!, afterMilliseconds: 1))
+        #expect(scene.loop.timers.cancel(ids["same"]!))
+        #expect(scene.loop.timers.rearm(ids["moved"]!, afterMilliseconds: 30))
+        #expect(!scene.loop.timers.cancel(ids["first"]!))
+        #expect(!scene.loop.timers.rearm(ids["first"]!, afterMilliseconds: 1))
         start("new", 0)
       }
       start("same", 10)
       start("moved", 10)
       start("earlier", 90)
-      #expect(scene.loop.rearmTimer(ids["earlier"]!, afterMilliseconds: 5))
+      #expect(scene.loop.timers.rearm(ids["earlier"]!, afterMilliseconds: 5))
     }
     #expect(log == ["earlier", "first", "new", "moved"])
     scene.end()
@@ -77,16 +77,20 @@ struct TimerStories {
   func limit() throws {
     let scene = try Scene(timersMax: 4)
     scene.on(scene.loop) {
-      let ids = (0..<4).map { _ in try? scene.loop.startUserTimer(afterMilliseconds: 1_000) {} }
+      let ids = (0..<4).map { _ in
+        try? scene.loop.timers.startForProgram(afterMilliseconds: 1_000) {}
+      }
       #expect(ids.allSatisfy { $0 != nil })
-      #expect(throws: AloftError.self) { try scene.loop.startUserTimer(afterMilliseconds: 1) {} }
-      let own = scene.loop.startTimer(afterMilliseconds: 1_000) {}
-      #expect(scene.loop.cancelTimer(own!))
-      #expect(scene.loop.cancelTimer(ids[2]!))
-      let heir = try? scene.loop.startUserTimer(afterMilliseconds: 1_000) {}
-      #expect(heir != nil && !scene.loop.cancelTimer(ids[2]!))
-      #expect(!scene.loop.rearmTimer(ids[2]!, afterMilliseconds: 1))
-      #expect(scene.loop.cancelTimer(heir!))
+      #expect(throws: AloftError.self) {
+        try scene.loop.timers.startForProgram(afterMilliseconds: 1) {}
+      }
+      let own = scene.loop.timers.start(afterMilliseconds: 1_000) {}
+      #expect(scene.loop.timers.cancel(own!))
+      #expect(scene.loop.timers.cancel(ids[2]!))
+      let heir = try? scene.loop.timers.startForProgram(afterMilliseconds: 1_000) {}
+      #expect(heir != nil && !scene.loop.timers.cancel(ids[2]!))
+      #expect(!scene.loop.timers.rearm(ids[2]!, afterMilliseconds: 1))
+      #expect(scene.loop.timers.cancel(heir!))
     }
     scene.end()
   }
@@ -145,7 +149,7 @@ struct ListenerStories {
         let request = ListenRequest(
           index: 5, address: scene.address, backlog: 8, first: first, handOver: false)
         do throws(AloftError) {
-          _ = try loop.listen(request, handler: handlers[0])
+          _ = try loop.acceptor.listen(request, handler: handlers[0])
           Issue.record("two have one port")
         } catch {
           #expect(error.errno == 98)
@@ -166,7 +170,7 @@ struct ListenerStories {
     let scene = try Scene(SimOptions(), loops: loops)
     let handlers = scene.loops.map { Script($0) }
     for (place, loop) in scene.loops.enumerated().dropFirst() {
-      scene.on(loop) { loop.setListenerHandler(0, handlers[place]) }
+      scene.on(loop) { loop.acceptor.setHandler(0, handlers[place]) }
     }
     scene.listen(handlers[0], handOver: true)
     let peers = (0..<40).map { _ in scene.world.connectPeer(to: scene.address) }
@@ -185,14 +189,14 @@ struct ListenerStories {
     let server = Script(scene.loop)
     scene.listen(server)
     // The user's timers are used up: the listener's pause must end all the same.
-    scene.on(scene.loop) { _ = scene.loop.startTimer(afterMilliseconds: 1 << 40) {} }
+    scene.on(scene.loop) { _ = scene.loop.timers.start(afterMilliseconds: 1 << 40) {} }
     scene.process.descriptorsMax = 2
     scene.process.hasSpare = spare
     let peers = (0..<5).map { _ in scene.world.connectPeer(to: scene.address) }
     scene.run(10)
     #expect(server.ids.count == 2 && server.refusals == [24])
     #expect(peers.filter { $0.error == -104 }.count == (spare ? 3 : 0))
-    scene.on(scene.loop) { for id in server.ids { scene.loop.close(id) } }
+    scene.on(scene.loop) { for id in server.ids { scene.loop.connections.close(id) } }
     scene.run(200)
     if spare { _ = scene.world.connectPeer(to: scene.address) }
     scene.run(200)
@@ -214,7 +218,7 @@ struct ListenerStories {
     #expect(peers.filter { $0.error == -104 }.count == 2)
     scene.on(scene.loop) {
       do throws(AloftError) {
-        _ = try scene.loop.connect(to: scene.address, handler: server)
+        _ = try scene.loop.connections.connect(to: scene.address, handler: server)
         Issue.record("a connection above the limit")
       } catch {
         #expect(error.code == .connectionLimit && error.message.contains("3"))
@@ -227,7 +231,7 @@ struct ListenerStories {
   func closedWithin() throws {
     let scene = try Scene()
     let server = Script(scene.loop)
-    server.onOpened = { _ in scene.loop.closeListener(0) }
+    server.onOpened = { _ in scene.loop.acceptor.close(0) }
     scene.listen(server)
     let peers = (0..<5).map { _ in scene.world.connectPeer(to: scene.address) }
     scene.run(5)

@@ -131,7 +131,7 @@ struct UncaughtErrorStories {
     let id: MailboxID = story.scene.mailbox(MailScript(in: story.scene.world))
     let sender = ForeignSender(story.scene.loops)
     #expect(sender.send(Message.carrying(0).take(), to: id) == .accepted)
-    story.post([0, 1], to: id) { story.scene.loop.discardMailbox(id) }
+    story.post([0, 1], to: id) { story.scene.loop.mailboxes.discard(id) }
     sender.flush()
     story.scene.run(5)
     #expect(story.kinds == [])

@@ -25,7 +25,7 @@ struct UnreadClientStories {
     func linkEnded(_ worker: Worker, _ id: MailboxID) -> Bool { false }
 
     func handle(_ worker: Worker, _ message: consuming Message, _ step: WorkerStep) {
-      _ = loop.startTimer(afterMilliseconds: takesMs) { [passOn] in
+      _ = loop.timers.start(afterMilliseconds: takesMs) { [passOn] in
         passOn()
         step.complete(nil)
       }
@@ -34,7 +34,7 @@ struct UnreadClientStories {
 
   private static func answer(_ client: ConnectionID) {
     let block: MessageBlock = Message.carrying(1).take()
-    if EventLoop.post(block, to: client) != .accepted { MessageBlock.release(block) }
+    if PostedCall.send(.post(block), to: client) != .accepted { MessageBlock.release(block) }
   }
 
   /// Returns what answers one order. It closes the client after the last one, because a shutdown
@@ -111,19 +111,19 @@ struct UnreadClientStories {
     let mailbox: MailboxID = scene.mailbox(MailScript(in: scene.world), limits)
     client.reads = !isStuck
     scene.on(scene.loop, run: 5) {
-      scene.loop.suspendMailbox(mailbox)
-      scene.loop.attachFeeder(server.ids[0], to: mailbox)
+      scene.loop.mailboxes.suspend(mailbox)
+      scene.loop.feeders.attach(server.ids[0], to: mailbox)
       for number in 0..<UInt64(3) { _ = send(number, to: mailbox) }
-      if isPaused { scene.loop.pauseReading(server.ids[0]) }
+      if isPaused { scene.loop.reader.pause(server.ids[0]) }
       if isStuck { server.write(server.ids[0], pattern(100_000)) }
     }
     client.send([1])
     scene.run(1_000)
     #expect((server.reason() == .idleTimeout) == isStuck)
     #expect(server.bytes[server.ids[0]] == nil)
-    scene.on(scene.loop, run: 110) { scene.loop.resumeMailbox(mailbox) }
+    scene.on(scene.loop, run: 110) { scene.loop.mailboxes.resume(mailbox) }
     #expect((server.bytes[server.ids[0]] == nil) == (isPaused || isStuck))
-    if isPaused { scene.on(scene.loop, run: 110) { scene.loop.resumeReading(server.ids[0]) } }
+    if isPaused { scene.on(scene.loop, run: 110) { scene.loop.reader.resume(server.ids[0]) } }
     #expect(server.reason() == .idleTimeout)
     scene.end()
   }
@@ -175,7 +175,7 @@ struct UnreadClientStories {
       Self.answer(id)
     }
     server.onDraining = { [loop = scene.loop] id in
-      _ = loop.startTimer(afterMilliseconds: endsAfterMs) {
+      _ = loop.timers.start(afterMilliseconds: endsAfterMs) {
         _ = send(0, to: worker)
         loop.shutdown.closeWhenAnswered(id)
       }

@@ -70,26 +70,26 @@ struct WorkListStories {
     let script = MailScript(in: meter.scene.world)
     switch cause {
     case .closes, .closeChain:
-      let ids: [MailboxID] = try (0..<count).map { _ in try loop.openMailbox(handler: script) }
+      let ids: [MailboxID] = try (0..<count).map { _ in try loop.mailboxes.open(handler: script) }
       script.onClosed = { id in
         let number: Int = ids.firstIndex(of: id) ?? -1
         meter.call(number)
-        if number + 1 < count { loop.closeMailbox(ids[number + 1]) }
+        if number + 1 < count { loop.mailboxes.close(ids[number + 1]) }
       }
-      for id in ids.prefix(cause == .closes ? count : 1) { loop.closeMailbox(id) }
+      for id in ids.prefix(cause == .closes ? count : 1) { loop.mailboxes.close(id) }
     case .monitors:
-      let id: MailboxID = try loop.openMailbox(handler: script)
-      for number in 0..<count { EventLoop.monitor(id, EndWatch { _ in meter.call(number) }) }
-      loop.closeMailbox(id)
+      let id: MailboxID = try loop.mailboxes.open(handler: script)
+      for number in 0..<count { EndWatch.monitor(id, EndWatch { _ in meter.call(number) }) }
+      loop.mailboxes.close(id)
     case .refusedSends, .lateSends:
-      let id: MailboxID = try loop.openMailbox(MailboxLimits(capacity: 1), handler: script)
+      let id: MailboxID = try loop.mailboxes.open(MailboxLimits(capacity: 1), handler: script)
       script.onClosed = { _ in #expect(meter.calls.count == count, "closed is the last call") }
-      loop.suspendMailbox(id)
+      loop.mailboxes.suspend(id)
       #expect(send(0, to: id) == .accepted)
       for number in 0..<count {
-        EventLoop.send(.carrying(0), to: id, withinMilliseconds: 5) { _ in meter.call(number) }
+        WaitingSenders.send(.carrying(0), to: id, withinMilliseconds: 5) { _ in meter.call(number) }
       }
-      if cause == .refusedSends { loop.closeMailbox(id) }
+      if cause == .refusedSends { loop.mailboxes.close(id) }
     case .leases, .lateLeases:
       let home: PoolCoordinator = try makePool(on: loop)
       var first: LeaseHandle?
@@ -159,7 +159,7 @@ struct WorkListStories {
     var peers = (0..<Self.count).map { _ in scene.world.connectPeer(to: scene.address) }
     scene.run(20)
     server.onClosed = { _, _ in meter.call() }
-    scene.on(scene.loop) { for id in server.ids { scene.loop.reset(id) } }
+    scene.on(scene.loop) { for id in server.ids { scene.loop.connections.reset(id) } }
     peers += (0..<100).map { _ in scene.world.connectPeer(to: scene.address) }
     scene.run(50)
     // The new ones have slots by now, and wait for the reports.
@@ -167,7 +167,7 @@ struct WorkListStories {
     #expect(meter.calls.count < Self.count)
     scene.run(1_000)
     #expect(server.ids.count == peers.count)
-    #expect(meter.calls.count == Self.count && scene.loop.connectionCount == 100)
+    #expect(meter.calls.count == Self.count && scene.loop.connections.count == 100)
     #expect((0..<Self.count).allSatisfy { server.told($0) == [.opened, .closed(.local)] })
     #expect(meter.mostInATurn <= Self.callsPerTurnMax)
     scene.end()
@@ -203,7 +203,7 @@ struct WorkListStories {
       for (one, next) in zip(ids, ids.dropFirst()) { EndLink.make(one, next) }
       #expect(supervisor.statistics.children == 20_000 && send(0, to: ids[0]) == .accepted)
     }
-    #expect(supervisor.statistics.children == 0 && scene.loop.mailboxCount == 0)
+    #expect(supervisor.statistics.children == 0 && scene.loop.mailboxes.count == 0)
     scene.end()
   }
 

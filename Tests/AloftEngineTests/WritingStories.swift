@@ -96,7 +96,7 @@ struct WritingStories {
       // From the arena and from elsewhere in turns.
       for (place, byte) in bytes.enumerated() {
         if place % 2 == 0 {
-          _ = scene.loop.write(id, .init(rebasing: bytes[place...place]))
+          _ = scene.loop.writer.write(id, .init(rebasing: bytes[place...place]))
         } else {
           server.write(id, [byte])
         }
@@ -122,7 +122,7 @@ struct WritingStories {
       while server.write(id, pattern(1_000, from: sent)) == .accepted { sent += 1_000 }
       // Asked again and again: told once all the same.
       for _ in 0..<3 { #expect(server.write(id, pattern(1_000)) == .wouldBlock) }
-      #expect(scene.loop.queuedBytes(id) <= 10_000)
+      #expect(scene.loop.writer.queuedBytes(id) <= 10_000)
     }
     server.onOpened = fill
     scene.listen(server)
@@ -209,15 +209,15 @@ struct WritingStories {
     scene.run(1)
     let id = server.ids[0]
     scene.on(scene.loop) {
-      if userFirst { scene.loop.pauseReading(id) }
+      if userFirst { scene.loop.reader.pause(id) }
       server.write(id, pattern(100_000))
     }
-    scene.on(scene.loop) { if !userFirst { scene.loop.pauseReading(id) } }
+    scene.on(scene.loop) { if !userFirst { scene.loop.reader.pause(id) } }
     peer.send([1])
     peer.reads = true
     scene.run(5)
     #expect(peer.received.count == 100_000 && server.received() == [])
-    scene.on(scene.loop) { scene.loop.resumeReading(id) }
+    scene.on(scene.loop) { scene.loop.reader.resume(id) }
     #expect(server.received() == [1])
     scene.end()
   }
@@ -232,7 +232,11 @@ struct WritingStories {
     scene.run(1)
     scene.on(scene.loop) {
       server.write(server.ids[0], pattern(200_000))
-      if reset { scene.loop.reset(server.ids[0]) } else { scene.loop.close(server.ids[0]) }
+      if reset {
+        scene.loop.connections.reset(server.ids[0])
+      } else {
+        scene.loop.connections.close(server.ids[0])
+      }
       #expect(server.write(server.ids[0], [1]) == .closed)
     }
     #expect((server.reason() == nil) == !reset)
@@ -270,7 +274,7 @@ struct WritingStories {
       }
       server.onReceived = { _, _ in
         fill()
-        scene.loop.finishWriting(server.ids[1])
+        scene.loop.writer.finishWriting(server.ids[1])
       }
       scene.on(scene.loop) { fill() }
       b.reads = true

@@ -20,7 +20,7 @@ final class EffectProvider {
     case "big": done(.success(Array(repeating: 46, count: 17_000)))
     case "wide": done(.success(Array(repeating: 46, count: 16_000)))
     case "slow":
-      _ = attempt.loop.startTimer(afterMilliseconds: 900) { done(.success(attempt.effect)) }
+      _ = attempt.loop.timers.start(afterMilliseconds: 900) { done(.success(attempt.effect)) }
     case "later":
       var error = EntityError(.thrown, "it is busy")
       error.pauseMs = 100_000

@@ -58,7 +58,7 @@ struct EntityCommitStories {
     scene.host { step, worker, _ in
       if case .call(let message) = step { try? worker.save(message) }
       guard case .call([1]) = step else { return worker.finish(.success([])) }
-      _ = worker.home.startTimer(afterMilliseconds: 3_000) { worker.finish(.success([])) }
+      _ = worker.home.timers.start(afterMilliseconds: 3_000) { worker.finish(.success([])) }
     }
     scene.call("a", [1])
     for _ in 0..<10 {

@@ -27,7 +27,7 @@ struct EntityLoadStories {
   func overloaded() throws {
     let scene = try EntityScene()
     scene.host { _, worker, _ in
-      _ = worker.home.startTimer(afterMilliseconds: 100) { worker.finish(.success([])) }
+      _ = worker.home.timers.start(afterMilliseconds: 100) { worker.finish(.success([])) }
     }
     for _ in 0..<400 {
       scene.call("hot", withinMs: 2_000)
@@ -53,7 +53,7 @@ struct EntityLoadStories {
     var runs: Int = 0
     Self.arm(scene, dueMs: scene.nowMs + 10_000, state: Self.large) { _, worker, _ in
       runs += 1
-      _ = worker.home.startTimer(afterMilliseconds: 200) { worker.finish(.success([])) }
+      _ = worker.home.timers.start(afterMilliseconds: 200) { worker.finish(.success([])) }
     }
     scene.callAll(1_000)
     scene.run(ms: 30_000)

@@ -116,7 +116,7 @@ struct EntityMessageStories {
       for _ in 0..<(message.isEmpty ? 0 : 200) {
         try? worker.send(OutgoingMessage(to: EntityName(kind: "k", name: "b"), [], delayMs: 0))
       }
-      _ = worker.home.startTimer(afterMilliseconds: 200) { worker.finish(.success([])) }
+      _ = worker.home.timers.start(afterMilliseconds: 200) { worker.finish(.success([])) }
     }
     scene.ask("a", "send")
     let host: SimHost = scene.sim.hosts[0]

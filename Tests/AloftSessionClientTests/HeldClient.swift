@@ -66,8 +66,8 @@ final class HeldClient: @unchecked Sendable {
       Issue.record("the connection has no ID")
       return
     }
-    core.loop.pauseReading(id)
-    _ = core.loop.startTimer(afterMilliseconds: 10_200) { [self] in core.loop.resumeReading(id) }
+    core.loop.reader.pause(id)
+    _ = core.loop.timers.start(afterMilliseconds: 10_200) { [self] in core.loop.reader.resume(id) }
   }
 
   private func hold() {

@@ -83,12 +83,12 @@ import Testing
     for (place, loop) in group.loops.enumerated().reversed() {
       let status = group.on(loop) { loop -> Bool in
         guard place == 0 else {
-          loop.setListenerHandler(0, server)
+          loop.acceptor.setHandler(0, server)
           return true
         }
         let request = ListenRequest(
           index: 0, address: address, backlog: 64, first: true, handOver: true)
-        return (try? loop.listen(request, handler: server)) != nil
+        return (try? loop.acceptor.listen(request, handler: server)) != nil
       }
       #expect(status == true)
     }
@@ -133,10 +133,10 @@ import Testing
       _ = group.on(group.loops[0]) { loop -> Bool in
         if [.queued, .closing, .peerEndedQueued].contains(stage) {
           let bytes = [UInt8](repeating: 1, count: 16 << 20)
-          #expect(bytes.withUnsafeBytes { loop.write(id, $0) } == .accepted)
+          #expect(bytes.withUnsafeBytes { loop.writer.write(id, $0) } == .accepted)
         }
-        if stage == .closing { loop.close(id) }
-        if stage == .finishing { loop.finishWriting(id) }
+        if stage == .closing { loop.connections.close(id) }
+        if stage == .finishing { loop.writer.finishWriting(id) }
         return true
       }
       if stage == .peerEnded || stage == .peerEndedQueued {
@@ -150,7 +150,7 @@ import Testing
       // Who neither reads nor has anything to send learns it when it writes.
       usleep(20_000)
       _ = group.on(group.loops[0]) { loop in
-        [UInt8(1)].withUnsafeBytes { loop.write(server.told.now.opened[0], $0) }
+        [UInt8(1)].withUnsafeBytes { loop.writer.write(server.told.now.opened[0], $0) }
       }
     }
     #expect(eventually { server.told.now.reasons.count == 1 })
@@ -173,7 +173,7 @@ import Testing
     let unused = try Self.unusedAddress()
     for target in [address, unused] {
       let done = group.on(group.loops[1]) { loop in
-        (try? loop.connect(to: target, handler: client)) != nil
+        (try? loop.connections.connect(to: target, handler: client)) != nil
       }
       #expect(done == true)
     }
@@ -181,8 +181,10 @@ import Testing
     #expect(eventually { client.told.now.opened.count == 1 })
     let id = client.told.now.opened[0]
     let names = group.on(group.loops[1]) { loop -> [SocketAddress?] in
-      _ = [UInt8(1), 2, 3].withUnsafeBytes { loop.write(id, $0) }
-      return [loop.name(of: id, peer: true), loop.name(of: id, peer: false)]
+      _ = [UInt8(1), 2, 3].withUnsafeBytes { loop.writer.write(id, $0) }
+      return [
+        loop.connections.address(of: id, peer: true), loop.connections.address(of: id, peer: false),
+      ]
     }
     #expect(names?[0] == address && names?[1] != nil && names?[1] != address)
     #expect(eventually { client.told.now.received == 3 })
@@ -275,7 +277,9 @@ import Testing
     #expect(eventually { server.told.now.ended == 1 })
     let id = server.told.now.opened[0]
     for _ in 0..<1_000 where server.told.now.reasons.isEmpty {
-      _ = group.on(group.loops[0]) { loop in [UInt8(1)].withUnsafeBytes { loop.write(id, $0) } }
+      _ = group.on(group.loops[0]) { loop in
+        [UInt8(1)].withUnsafeBytes { loop.writer.write(id, $0) }
+      }
     }
     #expect(
       [.system(errno: EPIPE), .system(errno: ECONNRESET)].contains(server.told.now.reasons.first))

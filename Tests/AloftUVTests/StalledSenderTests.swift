@@ -16,7 +16,7 @@ import Testing
     defer { group.stopAndJoin() }
     let loop: EventLoop = group.loops[0]
     let numbers = Guarded<[Int]>([])
-    let result: PushResult = loop.inbox.pushForeign(word, cells: 16) { _ in
+    let result: PushResult = loop.transport.rings.pushForeign(word, cells: 16) { _ in
       for number in 0..<40 { loop.executeUnrefused { numbers.with { $0.append(number) } } }
       usleep(200_000)
     }
@@ -31,7 +31,7 @@ import Testing
     let loop: EventLoop = group.loops[0]
     let thread: pthread_t = try #require(group.on(loop) { _ in pthread_self() })
     let answers = Guarded<[pthread_t: Int]>([:])
-    let result: PushResult = loop.inbox.pushForeign(word, cells: 1) { _ in
+    let result: PushResult = loop.transport.rings.pushForeign(word, cells: 1) { _ in
       for _ in 0..<jobs {
         let promise = Promise<Void>(ended: ()) {
           answers.with { $0[pthread_self(), default: 0] += 1 }

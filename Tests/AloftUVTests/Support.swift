@@ -35,11 +35,11 @@ final class Counter: ConnectionHandler, @unchecked Sendable {
   }
   override func received(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) {
     told.with { $0.received += bytes.count }
-    if echoes { #expect(EventLoop.write(id, bytes) == .accepted) }
+    if echoes { #expect(ConnectionWriter.write(id, bytes) == .accepted) }
   }
   override func ended(_ id: ConnectionID) {
     told.with { $0.ended += 1 }
-    if echoes { EventLoop.owner(of: id)?.close(id) }
+    if echoes { EventLoop.owner(of: id)?.connections.close(id) }
   }
   override func closed(_ id: ConnectionID, _ reason: CloseReason) {
     told.with { $0.reasons.append(reason) }
@@ -81,7 +81,7 @@ extension LoopGroup {
       let request = ListenRequest(
         index: 0, address: bound, backlog: 1_024, first: place == 0, handOver: false)
       bound = try #require(
-        on(loop) { loop in Result { try loop.listen(request, handler: handler) } }
+        on(loop) { loop in Result { try loop.acceptor.listen(request, handler: handler) } }
       ).get()
     }
     return bound

@@ -24,7 +24,7 @@ import Testing
       let (stream, number) = message.withUnsafeBytes { $0.load(as: (Int, Int).self) }
       if number != next[stream] { faults.add(1, ordering: .relaxed) }
       next[stream] = number + 1
-      if !hasSeenLane.load(ordering: .relaxed), EventLoop.current?.threadLaneCount != 0 {
+      if !hasSeenLane.load(ordering: .relaxed), EventLoop.current?.threadLanes.count != 0 {
         hasSeenLane.store(true, ordering: .relaxed)
       }
       handled.add(1, ordering: .releasing)
@@ -51,7 +51,7 @@ import Testing
       loop = group.loops[0]
       hasBarrier = group.on(loop) { $0.driver.offersBarrier() } == true
       let opened: MailboxID? = group.on(loop) { [judge] in
-        try! $0.openMailbox(MailboxLimits(capacity: capacity), handler: judge, context: 0)
+        try! $0.mailboxes.open(MailboxLimits(capacity: capacity), handler: judge, context: 0)
       }
       id = try #require(opened)
       for (stream, end) in ends.enumerated() {
@@ -110,7 +110,7 @@ import Testing
     for _ in 0..<testSize(20, short: 2, long: 500) {
       let senders = try Senders(group, capacity: capacity, takeTurns: takeTurns)
       senders.awaitMessages(10_000)
-      group.loops[0].executeUnrefused { group.loops[0].closeMailbox(senders.id, drain: true) }
+      group.loops[0].executeUnrefused { group.loops[0].mailboxes.close(senders.id, drain: true) }
       #expect(senders.finish() == 0)
     }
   }

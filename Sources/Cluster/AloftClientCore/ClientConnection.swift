@@ -59,11 +59,11 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
   /// Starts to connect. Returns a problem if that isn't possible.
   func begin() -> String? {
     do throws(AloftError) {
-      id = try loop.connect(to: address, handler: self)
+      id = try loop.connections.connect(to: address, handler: self)
     } catch {
       return error.description
     }
-    timer = loop.startTimer(
+    timer = loop.timers.start(
       afterMilliseconds: UInt64(connectMs)
     ) { [weak self] in
       guard let self, !isUp else { return }
@@ -141,19 +141,19 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
 
   /// Closes the connection, without notifying the client.
   func close() {
-    if let id = end() { loop.close(id) }
+    if let id = end() { loop.connections.close(id) }
   }
 
   /// Closes the connection to a silent node. Requests that it hasn't received yet are dropped,
   /// because other nodes will be asked.
   func abandon() {
-    if let id = end() { loop.reset(id) }
+    if let id = end() { loop.connections.reset(id) }
   }
 
   private func end() -> ConnectionID? {
     if isOver { return nil }
     isOver = true
-    if let timer { loop.cancelTimer(timer) }
+    if let timer { loop.timers.cancel(timer) }
     timer = nil
     watch?.stop()
     return id
@@ -181,7 +181,7 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
   // MARK: Events
 
   package override func opened(_ id: ConnectionID) {
-    guard let client, !isOver else { return loop.reset(id) }
+    guard let client, !isOver else { return loop.connections.reset(id) }
     let session = client.tls?.context.makeSession(isServer: false)
     if client.tls != nil, session == nil { return lost(.encryption) }
     let channel = ClientChannel(loop, id, session: session)
@@ -268,7 +268,7 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
     guard let node: UInt8 = try? reader.number(), let frameMax: UInt32 = try? reader.number(),
       let index: UInt64 = try? reader.number()
     else { return .malformed }
-    if let timer { loop.cancelTimer(timer) }
+    if let timer { loop.timers.cancel(timer) }
     timer = nil
     isUp = true
     parser.lengthMax = Int(frameMax)

@@ -123,7 +123,7 @@ extension SessionClientCore {
 
   private func attachLater(_ subscription: ClientSubscription) {
     subscription.isAttached = false
-    _ = loop.startTimer(afterMilliseconds: UInt64(options.backoffMaxMs)) { [weak self] in
+    _ = loop.timers.start(afterMilliseconds: UInt64(options.backoffMaxMs)) { [weak self] in
       guard let self, !isOver, connection?.isUp == true else { return }
       attach(subscription)
     }

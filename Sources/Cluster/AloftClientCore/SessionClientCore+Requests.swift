@@ -56,7 +56,7 @@ extension SessionClientCore {
     unsafe ask(.newID, body, deadline: deadline, session: nil) { [weak self] outcome, rest in
       // The node may have no slots yet, but get some in a moment.
       if outcome.code == .notAccepting, let self, !isOver, loop.machine.now() < deadline {
-        _ = loop.startTimer(afterMilliseconds: 10) { [weak self] in
+        _ = loop.timers.start(afterMilliseconds: 10) { [weak self] in
           guard let self else { return answer(outcome, nil) }
           newID(body, deadline, answer)
         }
@@ -192,7 +192,7 @@ extension SessionClientCore {
     request.age = RequestAge(askedAt: now)
     let wait = deadline.saturatingMinus(now) / 1_000_000
     // The node answers a little before that, with what it knows.
-    request.timer = loop.startTimer(
+    request.timer = loop.timers.start(
       afterMilliseconds: wait + 50
     ) { [weak self] in
       request.timer = nil
@@ -314,7 +314,7 @@ extension SessionClientCore {
   ) {
     guard !request.isOver else { return }
     request.isOver = true
-    if let timer = request.timer { loop.cancelTimer(timer) }
+    if let timer = request.timer { loop.timers.cancel(timer) }
     request.timer = nil
     let now: UInt64 = loop.machine.now()
     let window: SendWindow = window(of: request)

@@ -95,7 +95,7 @@ package final class SessionClientCore: @unchecked Sendable {
     guard connection == nil, case .connecting = state else { return }
     // The loop drops its timers when it ends. Nothing else would notify the callers that wait here.
     let life = LoopLife { [weak self] in self?.close() }
-    beatTimer = loop.startTimer(
+    beatTimer = loop.timers.start(
       afterMilliseconds: UInt64(beatMs), period: beatMs
     ) { [weak self] in withExtendedLifetime(life) { self?.beat() } }
     lookUp()
@@ -122,7 +122,7 @@ package final class SessionClientCore: @unchecked Sendable {
     guard !isOver, !isEnding else { return }
     isEnding = true
     for timer in [retryTimer, beatTimer] {
-      if let timer { loop.cancelTimer(timer) }
+      if let timer { loop.timers.cancel(timer) }
     }
     (retryTimer, beatTimer) = (nil, nil)
     keptWitness.take()?.release()
@@ -239,7 +239,7 @@ package final class SessionClientCore: @unchecked Sendable {
       wait = bounded / 2 + loop.machine.randomWord() % (bounded / 2 + 1)
       lookUp()
     }
-    retryTimer = loop.startTimer(
+    retryTimer = loop.timers.start(
       afterMilliseconds: wait
     ) { [weak self] in self?.dial() }
   }

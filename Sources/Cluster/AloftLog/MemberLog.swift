@@ -78,7 +78,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
       loop.executeUnrefused { self.begin(found, reason) }
     }
     checkSpace()
-    roomTimer = loop.startTimer(
+    roomTimer = loop.timers.start(
       afterMilliseconds: UInt64(Self.roomPeriod), period: Self.roomPeriod
     ) { self.checkSpace() }
   }
@@ -157,7 +157,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
 
   package func sendHeartbeatsNow() {
     guard let timer else { return }
-    loop.cancelTimer(timer)
+    loop.timers.cancel(timer)
     (self.timer, timerAt) = (nil, .max)
     member?.beatEarly(now: loop.machine.now())
     carryOut()
@@ -267,7 +267,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     }
     setTimer()
     if markTimer == nil, let mark, mark != member?.mark, end != .closing {
-      markTimer = loop.startTimer(afterMilliseconds: Self.markDelay) { [self] in
+      markTimer = loop.timers.start(afterMilliseconds: Self.markDelay) { [self] in
         markTimer = nil
         keepMark()
       }
@@ -363,8 +363,8 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     let now = loop.machine.now()
     let delay = (deadline.saturatingMinus(now) + 999_999) / 1_000_000
     timerAt = deadline
-    if let timer, loop.rearmTimer(timer, afterMilliseconds: delay) { return }
-    timer = loop.startTimer(afterMilliseconds: delay) {
+    if let timer, loop.timers.rearm(timer, afterMilliseconds: delay) { return }
+    timer = loop.timers.start(afterMilliseconds: delay) {
       [self] in
       (timer, timerAt) = (nil, .max)
       let now = loop.machine.now()
@@ -425,7 +425,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
       isGoingOn = false
       deliverPending()
     }
-    let timer = loop.startTimer(afterMilliseconds: 0, goOn)
+    let timer = loop.timers.start(afterMilliseconds: 0, goOn)
     if timer == nil { loop.executeUnrefused(goOn) }
   }
 
@@ -466,7 +466,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   private func close() {
     guard end != .closing else { return }
     end = .closing
-    for timer in [timer, roomTimer, markTimer] { if let timer { loop.cancelTimer(timer) } }
+    for timer in [timer, roomTimer, markTimer] { if let timer { loop.timers.cancel(timer) } }
     (timer, roomTimer, markTimer) = (nil, nil, nil)
     disk?.close { [self] in loop.executeUnrefused { self.closed() } }
   }

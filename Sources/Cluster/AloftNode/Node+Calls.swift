@@ -160,7 +160,7 @@ extension Node {
     let call = AwaitedCall(to: node, kind: kind, bytes, milliseconds: milliseconds)
     return unsafe try await suspend { task in
       // It must follow the jobs that wait: one may make an earlier call, or cancel this one.
-      if eventLoop.mayParkTask, !calls.loop.hasQueuedClosures {
+      if eventLoop.mayParkTask, !calls.loop.scheduler.hasQueuedClosures {
         return unsafe call.begin(by: calls, for: task)
       }
       let unrun = Promise<Void>(ended: ()) { unsafe task.resume(throwing: NodeCallError.noLink) }

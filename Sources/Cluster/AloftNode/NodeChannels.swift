@@ -71,7 +71,7 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
   /// `join` is about to return.
   func noteJoined() {
     early.isJoining = false
-    _ = node?.loop.startTimer(afterMilliseconds: EarlyMessages.keptMs) { [weak self] in
+    _ = node?.loop.timers.start(afterMilliseconds: EarlyMessages.keptMs) { [weak self] in
       guard let self else { return }
       early.removeAll()
       if !knowsOfHandlers { node?.awaitsHandlers = false }
@@ -109,7 +109,7 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
       return send.end(result.error)
     }
     waiting[route, default: TurnQueue()].append(send)
-    send.timer = node.loop.startTimer(
+    send.timer = node.loop.timers.start(
       afterMilliseconds: limit.limitMilliseconds
     ) { [weak self] in self?.timedOut(send, route) }
     if send.timer == nil { timedOut(send, route) }
@@ -163,7 +163,7 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
   }
 
   private func finish(_ send: Send, _ error: NodeSendError?) {
-    if let timer = send.timer { node?.loop.cancelTimer(timer) }
+    if let timer = send.timer { node?.loop.timers.cancel(timer) }
     send.timer = nil
     send.end(error)
   }

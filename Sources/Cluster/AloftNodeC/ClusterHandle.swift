@@ -91,7 +91,7 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
     // What happened before anybody could be told.
     if let reason = node.endReason { return handle(.stopped(reason)) }
     if node.hasJoined { return handle(.joined(node.core.identity)) }
-    joinTimer = loop.startTimer(afterMilliseconds: options.joinLimit) { [self] in
+    joinTimer = loop.timers.start(afterMilliseconds: options.joinLimit) { [self] in
       joinTimer = nil
       guard let node = self.node, !node.hasJoined else { return }
       end = AloftError(ALOFT_ETIMEDOUT, "it could not join in time: \(node.joiningTrouble)")
@@ -118,7 +118,7 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
   }
 
   private func cancelJoinTimer() {
-    if let timer: TimerID = joinTimer.take() { _ = loop.cancelTimer(timer) }
+    if let timer: TimerID = joinTimer.take() { _ = loop.timers.cancel(timer) }
   }
 
   // MARK: The end
@@ -137,7 +137,7 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
   private func closeListeners() {
     for number in [listener, clientListenerNumber] {
       guard let number else { continue }
-      loop.closeListener(UInt16(number))
+      loop.acceptor.close(UInt16(number))
       runtime.freeListener(number)
     }
   }
@@ -166,7 +166,7 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
       guard let failure = AloftError(outcome) else { return }
       giveUp(done, failure)
     }
-    _ = loop.startTimer(
+    _ = loop.timers.start(
       afterMilliseconds: milliseconds
     ) { [self] in
       giveUp(

@@ -138,7 +138,7 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
     while case let some = attachments.takeSome(), !some.isEmpty {
       for attachment in some { access.detach(attachment) }
       guard case .node = way, !attachments.isEmpty else { continue }
-      let timer: TimerID? = loop.startTimer(afterMilliseconds: 1) { self.detachAll(from: access) }
+      let timer: TimerID? = loop.timers.start(afterMilliseconds: 1) { self.detachAll(from: access) }
       if timer != nil { return }
     }
   }

@@ -104,7 +104,7 @@ public final class SessionClient: Sendable {
         case .connecting, .resuming: break
         }
       }
-      _ = core.loop.startTimer(afterMilliseconds: milliseconds) {
+      _ = core.loop.timers.start(afterMilliseconds: milliseconds) {
         let why = core.lastProblem.map { "the last problem was with \($0)" }
         promise.complete(
           SessionFailure(

@@ -49,7 +49,8 @@ final class RelayedOutput: StreamOutput, @unchecked Sendable {
 
   func begin(_ fields: HTTPFields) -> Bool {
     let end = Promise<Void>(ended: ()) { [sink] in sink.finish() }
-    timer = loop.startTimer(afterMilliseconds: UInt64(Self.keepAliveMs), period: Self.keepAliveMs) {
+    timer = loop.timers.start(afterMilliseconds: UInt64(Self.keepAliveMs), period: Self.keepAliveMs)
+    {
       // The loop releases its timers when it ends.
       withExtendedLifetime(end) { _ = self.send(Array(":\n\n".utf8)) }
     }
@@ -64,7 +65,7 @@ final class RelayedOutput: StreamOutput, @unchecked Sendable {
   }
 
   func finish() {
-    if let timer = timer.take() { loop.cancelTimer(timer) }
+    if let timer = timer.take() { loop.timers.cancel(timer) }
     sink.finish()
   }
 

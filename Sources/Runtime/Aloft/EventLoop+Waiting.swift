@@ -14,7 +14,7 @@ extension EventLoop {
 
   /// Runs a job of a task that prefers another executor, which borrows this loop's thread.
   package func runTaskJob(_ job: UnownedJob, for executor: UnownedTaskExecutor) {
-    unsafe core.runTaskJob(job, for: executor)
+    unsafe core.scheduler.runTaskJob(job, for: executor)
   }
 
   /// Suspends the task until a reply is completed, on this loop.

@@ -71,14 +71,15 @@ public struct EventLoop: Sendable, Hashable {
     if !isCurrent { LoopCheck.trap("EventLoop.schedule") }
     let wait = UInt64(max(0, delay.milliseconds))
     return LoopTimer(
-      id: try core.startUserTimer(afterMilliseconds: wait, period: every, calling: .closure(body)))
+      id: try core.timers.startForProgram(
+        afterMilliseconds: wait, period: every, calling: .closure(body)))
   }
 
   /// A timer of Aloft's own, for which `timersMax` doesn't count; nil when a million of these run.
   package func scheduleOwn(
     afterMilliseconds delay: Int, _ body: @escaping () -> Void
   ) -> LoopTimer? {
-    core.startTimer(afterMilliseconds: UInt64(max(0, delay)), body).map { LoopTimer(id: $0) }
+    core.timers.start(afterMilliseconds: UInt64(max(0, delay)), body).map { LoopTimer(id: $0) }
   }
 
   /// Lets the loop's waiting work run before the calling task continues.
@@ -91,7 +92,9 @@ public struct EventLoop: Sendable, Hashable {
   /// Leaving an actor is no substitute: from Swift 6.4 on, a task that prefers the actor's executor
   /// stays in its job.
   package static func passIfDue() async {
-    guard let loop: EventLoop = current, loop.core.isTimeToPass(after: 1_024) else { return }
+    guard let loop: EventLoop = current, loop.core.scheduler.isTimeToYield(after: 1_024) else {
+      return
+    }
     await loop.pass()
   }
 
@@ -110,14 +113,14 @@ public struct LoopTimer: Hashable, Sendable {
   @discardableResult
   public func rearm(after delay: Duration) -> Bool {
     unsafe AloftEngine.EventLoop.owner(of: id)?._withUnsafeGuaranteedRef {
-      $0.rearmTimer(id, afterMilliseconds: UInt64(max(0, delay.milliseconds)))
+      $0.timers.rearm(id, afterMilliseconds: UInt64(max(0, delay.milliseconds)))
     } ?? false
   }
 
   /// Stops the timer. Returns false if it has fired for the last time or was cancelled before.
   @discardableResult
   public func cancel() -> Bool {
-    unsafe AloftEngine.EventLoop.owner(of: id)?._withUnsafeGuaranteedRef { $0.cancelTimer(id) }
+    unsafe AloftEngine.EventLoop.owner(of: id)?._withUnsafeGuaranteedRef { $0.timers.cancel(id) }
       ?? false
   }
 }

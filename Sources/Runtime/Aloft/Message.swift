@@ -6,7 +6,7 @@ extension Message {
   public init(copying bytes: RawSpan) {
     self.init(
       adopting: unsafe bytes.withUnsafeBytes {
-        unsafe AloftEngine.EventLoop.newMessage(copying: $0)
+        unsafe MessageMemory.newMessage(copying: $0)
       })
   }
 
@@ -32,7 +32,7 @@ extension Message {
   public init<Failure: Error>(
     capacity: Int, initializingWith body: (inout OutputRawSpan) throws(Failure) -> Void
   ) throws(Failure) {
-    try self.init(filling: AloftEngine.EventLoop.newMessage(count: capacity), by: body)
+    try self.init(filling: MessageMemory.newMessage(count: capacity), by: body)
   }
 
   /// Takes over a new block, whose count is its capacity.
@@ -60,10 +60,10 @@ extension Connection {
   public func takeReceived(_ bytes: RawSpan) -> Message {
     unsafe bytes.withUnsafeBytes { buffer in
       guard let loop = unsafe AloftEngine.EventLoop.unretainedOwner(of: id) else {
-        return Message(adopting: unsafe AloftEngine.EventLoop.newMessage(copying: buffer))
+        return Message(adopting: unsafe MessageMemory.newMessage(copying: buffer))
       }
       return Message(
-        adopting: unsafe loop._withUnsafeGuaranteedRef { unsafe $0.takeReceived(buffer) })
+        adopting: unsafe loop._withUnsafeGuaranteedRef { unsafe $0.arena.take(buffer) })
     }
   }
 
@@ -75,7 +75,7 @@ extension Connection {
   @discardableResult
   public func write(_ message: consuming Message) -> WriteResult {
     let block = message.take()
-    let result = AloftEngine.EventLoop.write(id, adopting: block)
+    let result = ConnectionWriter.write(id, adopting: block)
     if result != .accepted { MessageBlock.release(block) }
     return result
   }
@@ -83,7 +83,7 @@ extension Connection {
   /// Writes the message and sets the variable to nil. A message that isn't accepted stays there.
   @discardableResult
   public func write(offering message: inout Message?) -> WriteResult {
-    offer(&message) { AloftEngine.EventLoop.write(id, adopting: $0) }
+    offer(&message) { ConnectionWriter.write(id, adopting: $0) }
   }
 
   /// Writes a frame: four bytes of length, big-endian, and the message; all or nothing. The message
@@ -97,7 +97,7 @@ extension Connection {
   /// Writes a frame and sets the variable to nil. A message that isn't accepted stays there.
   @discardableResult
   public func writeFrame(offering message: inout Message?) -> WriteResult {
-    offer(&message) { AloftEngine.EventLoop.writeFrame(id, adopting: $0) }
+    offer(&message) { ConnectionWriter.writeFrame(id, adopting: $0) }
   }
 
   @inline(__always)

@@ -30,6 +30,6 @@ extension EventLoop {
 
   /// Whether the calling task runs on this loop, and should let others run.
   package func isTimeToYield(after bytes: Int) -> Bool {
-    isCurrent && core.isTimeToPass(after: bytes)
+    isCurrent && core.scheduler.isTimeToYield(after: bytes)
   }
 }

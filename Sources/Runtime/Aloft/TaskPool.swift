@@ -86,6 +86,6 @@ package final class TaskPool: @unchecked Sendable {
       hasTimer = false
       while let last: IdleTask = idle.popLast() { unsafe last.next.resume(returning: nil) }
     }
-    hasTimer = loop.startTimer(afterMilliseconds: Self.idleMs) { expiry.complete(()) } != nil
+    hasTimer = loop.timers.start(afterMilliseconds: Self.idleMs) { expiry.complete(()) } != nil
   }
 }

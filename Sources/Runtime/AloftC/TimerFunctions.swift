@@ -11,7 +11,7 @@ public func aloft_timer_start(
     unsafe try runtime.onLoopUnretained()._withUnsafeGuaranteedRef { loop in
       guard let fired = unsafe fired else { throw AloftError.null("fired") }
       guard loop.isRunning else { throw AloftError.runtimeClosed }
-      let started: TimerID = unsafe try loop.startUserTimer(
+      let started: TimerID = unsafe try loop.timers.startForProgram(
         afterMilliseconds: delay_ms, period: period_ms, calling: .function(fired, context))
       unsafe timer?.pointee = aloft_timer(id: started.rawValue)
       return ALOFT_OK
@@ -23,12 +23,12 @@ public func aloft_timer_start(
 public func aloft_timer_rearm(
   _ runtime: OpaquePointer!, _ timer: aloft_timer, _ delay_ms: UInt64
 ) -> Int32 {
-  unsafe onLoop(of: timer, runtime) { $0.rearmTimer($1, afterMilliseconds: delay_ms) }
+  unsafe onLoop(of: timer, runtime) { $0.timers.rearm($1, afterMilliseconds: delay_ms) }
 }
 
 @c @implementation
 public func aloft_timer_cancel(_ runtime: OpaquePointer!, _ timer: aloft_timer) -> Int32 {
-  unsafe onLoop(of: timer, runtime) { $0.cancelTimer($1) }
+  unsafe onLoop(of: timer, runtime) { $0.timers.cancel($1) }
 }
 
 /// Runs `body` on the timer's own loop; `body` returns false if the timer doesn't exist.

@@ -23,7 +23,7 @@ package enum Fork {
   private static func begin() {
     child.store(true, ordering: .relaxed)
     LoopTable.abandonAll()
-    EventLoop.forgetCurrent()
+    ThreadLocal.eventLoop = 0
     ThreadLocal.laneSeats = 0
     ThreadLocal.lendingLoop = 0
   }

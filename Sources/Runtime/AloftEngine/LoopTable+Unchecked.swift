@@ -42,26 +42,6 @@ extension LoopTable {
       ?? false
   }
 
-  /// Any thread: `EventLoop.writeForProgram` on the connection's loop, and a post elsewhere. Counts
-  /// no reference.
-  @inline(__always)
-  package static func write(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) -> WriteResult {
-    guard let owner = unsafe owner(of: id) else {
-      return unsafe PostedCall.write(copying: bytes, to: id, asFrame: false)
-    }
-    return unsafe owner._withUnsafeGuaranteedRef { unsafe $0.writeForProgram(id, bytes) }
-  }
-
-  /// Any thread: the same for `EventLoop.writeFrameForProgram`.
-  package static func writeFrame(
-    _ id: ConnectionID, _ payload: UnsafeRawBufferPointer
-  ) -> WriteResult {
-    guard let owner = unsafe owner(of: id) else {
-      return unsafe PostedCall.write(copying: payload, to: id, asFrame: true)
-    }
-    return unsafe owner._withUnsafeGuaranteedRef { unsafe $0.writeFrameForProgram(id, payload) }
-  }
-
   /// Any thread: whether a call on the connection can be made at once, because the caller is on its
   /// loop. If so, the calls that have to precede it are performed first: see `PostedCalls`.
   ///
@@ -83,34 +63,8 @@ extension LoopTable {
   /// Any thread. The user's word of a connection, 0 when that has ended, or nil off its loop.
   package static func context(_ id: ConnectionID) -> UInt? {
     guard let owner = unsafe owner(of: id) else { return isElsewhere(id) ? nil : 0 }
-    return unsafe owner._withUnsafeGuaranteedRef { $0.exists(id) ? $0.context(id) : 0 }
+    return unsafe owner._withUnsafeGuaranteedRef {
+      $0.connections.exists(id) ? $0.connections.context(id) : 0
+    }
   }
-}
-
-/// What a caller who may be wrong asks first, on the loop's own thread.
-extension EventLoop {
-  /// Whether the ID names a connection that has not had its `closed`.
-  package func exists(_ id: ConnectionID) -> Bool {
-    guard let state = unsafe find(id) else { return false }
-    return unsafe state.pointee.phase != .free
-  }
-
-  /// Whether it has a socket still, if only to send what is queued.
-  package func isAlive(_ id: ConnectionID) -> Bool {
-    guard let state = unsafe find(id) else { return false }
-    return unsafe state.pointee.phase != .free && state.pointee.phase != .dead
-  }
-
-  /// Whether `close` and the like would still do something.
-  package func isOpenOrConnecting(_ id: ConnectionID) -> Bool {
-    guard let state = unsafe find(id) else { return false }
-    let phase = unsafe state.pointee.phase
-    return phase == .open || phase == .connecting || phase == .securing
-  }
-
-  /// The loop has not begun to end.
-  package var isRunning: Bool { unsafe !hot.pointee.stopped }
-
-  /// Any thread: its jobs run on other threads from now on, even while it still has its own.
-  package var hasEnded: Bool { ended.load(ordering: .acquiring) }
 }

@@ -28,7 +28,7 @@ extension Directory {
       return false
     }
     retire(members)
-    unsafe retire(state.pointer)
+    retire(state)
     if before == 0 && after > 0 { addVacant(kind, -1) }
     if before > 0 && after == 0 { addVacant(kind, 1) }
     state.forEachWatch { $0.push(change) }
@@ -46,7 +46,7 @@ extension Directory {
       return false
     }
     retire(watches)
-    unsafe retire(state.pointer)
+    retire(state)
     return true
   }
 
@@ -146,7 +146,7 @@ extension Directory {
       let sealed = RecordState(
         version: state.version, isSealed: true, members: state.memberWords, watches: .empty)
       if record.exchange(state, sealed) {
-        unsafe retire(state.pointer)
+        retire(state)
         return finish(record, space, hash: hash)
       }
     }
@@ -165,7 +165,7 @@ extension Directory {
       addVacant(space.kind, -1)
     }
     retire(state.memberWords.emptied())
-    unsafe retire(state.pointer)
+    retire(state)
     unsafe retire(record.base)
   }
 }

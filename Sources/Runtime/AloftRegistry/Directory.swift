@@ -102,6 +102,11 @@ public final class Directory: @unchecked Sendable {
     unsafe Epochs.shared.retire(block) { block in unsafe block.deallocate() }
   }
 
+  /// Frees a replaced state once no thread can be reading it.
+  func retire(_ state: RecordState) {
+    unsafe Epochs.shared.retire(state.pointer) { RecordState(address: UInt(bitPattern: $0)).free() }
+  }
+
   /// Nodes that a published set has replaced.
   func retire(_ change: WordSetChange) {
     for node in change.replaced {

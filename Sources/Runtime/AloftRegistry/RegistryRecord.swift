@@ -74,7 +74,7 @@ struct RegistryRecord: Equatable {
 
 /// One state of a ``RegistryRecord``; immutable once it is published.
 ///
-///     16 bytes for `Epochs` | version | sealed | members | watches
+///     16 bytes for `Epochs` | version | sealed | members | watches | `MembersByLoop`
 @safe
 struct RecordState {
   let pointer: UnsafeMutablePointer<UInt>
@@ -84,11 +84,12 @@ struct RecordState {
   }
 
   init(version: UInt, isSealed: Bool, members: WordSet, watches: WordSet) {
-    unsafe pointer = .allocate(capacity: 6)
+    unsafe pointer = .allocate(capacity: 7)
     unsafe pointer[2] = version
     unsafe pointer[3] = isSealed ? 1 : 0
     unsafe pointer[4] = members.address
     unsafe pointer[5] = watches.address
+    unsafe pointer[6] = 0
   }
 
   var address: UInt { unsafe UInt(bitPattern: pointer) }
@@ -125,9 +126,6 @@ struct RecordState {
       body(unsafe Unmanaged<Watch>.fromOpaque(address).takeUnretainedValue())
     }
   }
-
-  /// The state alone: sets are shared with the next one.
-  func free() { unsafe pointer.deallocate() }
 }
 
 extension Watch {

@@ -35,7 +35,7 @@ extension Connection {
     guard case .here(let loop) = LoopTable.whereabouts(of: id) else {
       return ConnectionPeer.find(self)?.tls
     }
-    return (loop.secureChannel(of: id) as? TLSSession)?.details as? TLSDetails
+    return (loop.records.channel(of: id) as? TLSSession)?.details as? TLSDetails
   }
 }
 

@@ -129,7 +129,7 @@ package final class Listeners: @unchecked Sendable {
     request.inherited = descriptor
     let bound: SocketAddress
     do throws(AloftError) {
-      bound = try here.listen(request, handler: handler)
+      bound = try here.acceptor.listen(request, handler: handler)
     } catch {
       free(index)
       throw error
@@ -138,7 +138,7 @@ package final class Listeners: @unchecked Sendable {
     // What a loop sends arrives in order: the handler before the first connection.
     if isShared {
       for loop in siblings {
-        loop.executeUnrefused { loop.setListenerHandler(UInt16(index), handler) }
+        loop.executeUnrefused { loop.acceptor.setHandler(UInt16(index), handler) }
       }
     }
     let listener = opened(index, bound)
@@ -161,7 +161,7 @@ package final class Listeners: @unchecked Sendable {
           index: UInt16(index), address: listener.address, backlog: backlog, first: false,
           handOver: false)
         do throws(AloftError) {
-          _ = try loop.listen(request, handler: handler)
+          _ = try loop.acceptor.listen(request, handler: handler)
         } catch {
           answer.complete(error)
         }
@@ -194,7 +194,7 @@ package final class Listeners: @unchecked Sendable {
   /// The same for an index that was claimed, and gives it back.
   package func close(_ index: Int, then done: @escaping () -> Void) {
     EventLoop.onEach(loops) { loop, closed in
-      loop.closeListener(UInt16(index))
+      loop.acceptor.close(UInt16(index))
       closed.complete(())
     } then: { [self] in
       free(index)

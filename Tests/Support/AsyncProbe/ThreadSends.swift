@@ -52,7 +52,7 @@ final class ThreadSends: Sendable {
       }
     }
     isSent.set(())
-    try loop.execute { hasLane.set(AloftEngine.EventLoop.current?.threadLaneCount != 0) }
+    try loop.execute { hasLane.set(AloftEngine.EventLoop.current?.threadLanes.count != 0) }
     return hasLane.wait()
   }
 }

@@ -60,7 +60,7 @@ package struct OpenOrCreate<ID: Hashable & Sendable> {
     let pause: Duration? = contention.nextPause()
     guard let pause else { return answer(refusal, nil, false) }
     let pauseMs: UInt64 = pause.limitMilliseconds
-    let timer: TimerID? = EventLoop.current?.startTimer(afterMilliseconds: pauseMs) {
+    let timer: TimerID? = EventLoop.current?.timers.start(afterMilliseconds: pauseMs) {
       [contention] in
       create(contention, answer)
     }

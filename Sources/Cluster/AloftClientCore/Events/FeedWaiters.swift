@@ -37,7 +37,7 @@ struct FeedWaiters {
       for (_, waiter) in groups.joined() { waiter.complete(()) }
       return
     }
-    loop.endTurnEarly()
+    loop.scheduler.endTurnEarly()
     loop.executeUnrefused {
       var rest: [Group] = groups
       var woken: Int = 0

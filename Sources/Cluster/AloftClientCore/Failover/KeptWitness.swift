@@ -10,7 +10,7 @@ final class KeptWitness {
   /// Takes over the caller's hold.
   init(_ witness: Witness, forMs milliseconds: UInt64, on loop: EventLoop) {
     (self.witness, self.loop) = (witness, loop)
-    timer = loop.startTimer(afterMilliseconds: milliseconds) { [weak self] in
+    timer = loop.timers.start(afterMilliseconds: milliseconds) { [weak self] in
       self?.timer = nil
       self?.release()
     }
@@ -19,7 +19,7 @@ final class KeptWitness {
 
   /// May be called again.
   func release() {
-    if let timer: TimerID = timer.take() { loop.cancelTimer(timer) }
+    if let timer: TimerID = timer.take() { loop.timers.cancel(timer) }
     witness.take()?.release()
   }
 }

@@ -45,7 +45,7 @@ final class NodeWatch {
   /// The connection has ended.
   func stop() {
     isStopped = true
-    if let timer: TimerID = timer.take() { loop.cancelTimer(timer) }
+    if let timer: TimerID = timer.take() { loop.timers.cancel(timer) }
     witness.take()?.release()
   }
 
@@ -86,7 +86,7 @@ final class NodeWatch {
   }
 
   private func check(at time: UInt64, now: UInt64) {
-    timer = loop.startTimer(afterMilliseconds: time.saturatingMinus(now) / 1_000_000 + 1) {
+    timer = loop.timers.start(afterMilliseconds: time.saturatingMinus(now) / 1_000_000 + 1) {
       [weak self] in
       guard let self else { return }
       timer = nil

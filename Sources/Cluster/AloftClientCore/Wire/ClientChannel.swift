@@ -87,7 +87,7 @@ package final class ClientChannel {
 
   private func write(_ bytes: UnsafeRawBufferPointer) -> Bool {
     if !isBlocked {
-      switch unsafe loop.write(id, bytes) {
+      switch unsafe loop.writer.write(id, bytes) {
       case .accepted: return true
       case .closed: return false
       case .wouldBlock: break
@@ -103,7 +103,7 @@ package final class ClientChannel {
   /// There is room for some of the waiting frames.
   package func writable() {
     while first < unsent.count {
-      let result = unsafe unsent[first].withUnsafeBytes { unsafe loop.write(id, $0) }
+      let result = unsafe unsent[first].withUnsafeBytes { unsafe loop.writer.write(id, $0) }
       if result == .wouldBlock { break }
       unsent[first] = []
       first += 1
@@ -119,5 +119,7 @@ package final class ClientChannel {
   }
 
   /// Whether fewer bytes than that are queued.
-  package func hasQueuedLess(than bytes: Int) -> Bool { !isBlocked && loop.queuedBytes(id) < bytes }
+  package func hasQueuedLess(than bytes: Int) -> Bool {
+    !isBlocked && loop.writer.queuedBytes(id) < bytes
+  }
 }

@@ -68,13 +68,13 @@ package final class BackupSource: @unchecked Sendable {
 
   private func watch() {
     var timer: TimerID?
-    timer = node.loop.startTimer(afterMilliseconds: 1_000, period: 1_000) {
+    timer = node.loop.timers.start(afterMilliseconds: 1_000, period: 1_000) {
       [weak self, store, copy, stored, loop = node.loop] in
       let now: UInt64 = loop.machine.now()
       if let self, now.saturatingMinus(self.askedAt) < Self.patienceNs, self.isUnderWay { return }
       store.cancelCopy(copy)
       stored?.cancel()
-      if let timer { loop.cancelTimer(timer) }
+      if let timer { loop.timers.cancel(timer) }
     }
   }
 

@@ -94,7 +94,7 @@ final class DepartingPeers {
   private func advance() {
     pending = pending.compactMap(advance)
     guard !pending.isEmpty, timer == nil else { return }
-    timer = node.loop.startTimer(afterMilliseconds: Farewell.pauseMs) { [weak node] in
+    timer = node.loop.timers.start(afterMilliseconds: Farewell.pauseMs) { [weak node] in
       node?.departingPeers.timer = nil
       node?.departingPeers.advance()
     }

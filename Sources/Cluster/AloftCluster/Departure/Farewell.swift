@@ -99,7 +99,7 @@ final class Farewell {
   /// farewell ends with its incarnation, here and for the peers.
   func noteOwn(_ incarnation: Incarnation) {
     guard let leaver, leaver != incarnation, waiting.isEmpty, !isOver else { return }
-    if let timer: TimerID = timer.take() { node.loop.cancelTimer(timer) }
+    if let timer: TimerID = timer.take() { node.loop.timers.cancel(timer) }
     self.leaver = nil
     beganMs = nil
     visits = [:]
@@ -140,12 +140,12 @@ final class Farewell {
   }
 
   private func advance() {
-    if let timer: TimerID = timer.take() { node.loop.cancelTimer(timer) }
+    if let timer: TimerID = timer.take() { node.loop.timers.cancel(timer) }
     if isOver { return }
     if isFinished() || nowMs.saturatingMinus(Self.graceMs) >= limits.untilMs { return conclude() }
     let spentMs: UInt64 = nowMs.saturatingMinus(beganMs ?? nowMs)
     let pauseMs: UInt64 = min(max(Self.pauseMs, spentMs / 16), 10)
-    timer = node.loop.startTimer(afterMilliseconds: pauseMs) { [node] in node.farewell.advance() }
+    timer = node.loop.timers.start(afterMilliseconds: pauseMs) { [node] in node.farewell.advance() }
     if timer == nil { conclude() }
   }
 

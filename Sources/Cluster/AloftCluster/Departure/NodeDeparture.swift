@@ -171,7 +171,7 @@ package final class NodeDeparture: DepartingNode {
 
   private func after(_ milliseconds: UInt64, _ body: @escaping () -> Void) {
     guard let loop: EventLoop = node?.loop else { return }
-    if loop.startTimer(afterMilliseconds: milliseconds, body) == nil { stopNode() }
+    if loop.timers.start(afterMilliseconds: milliseconds, body) == nil { stopNode() }
   }
 }
 

@@ -120,7 +120,7 @@ package struct EntityAdministration {
       guard let rest else { return done(.success(())) }
       // This also runs after the node's end, which then is the answer.
       nonisolated(unsafe) let next: () -> Void = { list(from: rest, page, done) }
-      host.scheduler.loop.endTurnEarly()
+      host.scheduler.loop.scheduler.endTurnEarly()
       host.scheduler.loop.executeSurely { unsafe next() }
     }
   }

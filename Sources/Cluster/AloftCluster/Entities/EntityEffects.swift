@@ -189,7 +189,7 @@ final class EntityEffects {
     let places: EffectPlaces = entity.kind.effectPlaces
     let home: EventLoop = host.scheduler.loop
     // If the loop has no timer left, the scan finds that the time is over.
-    run.timer = home.startTimer(afterMilliseconds: UInt64(progress.limitMs)) { [self] in
+    run.timer = home.timers.start(afterMilliseconds: UInt64(progress.limitMs)) { [self] in
       run.timer = nil
       expire(run, of: entity)
     }
@@ -342,7 +342,7 @@ final class EntityEffects {
   }
 
   private func halt(_ run: Run) {
-    if let timer: TimerID = run.timer.take() { _ = host.scheduler.loop.cancelTimer(timer) }
+    if let timer: TimerID = run.timer.take() { _ = host.scheduler.loop.timers.cancel(timer) }
     run.cancel.take()?()
   }
 

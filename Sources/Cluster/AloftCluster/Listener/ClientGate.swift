@@ -50,17 +50,17 @@ final class ClientGate: Sendable {
     _ id: ConnectionID, on loop: EventLoop, _ tls: ClusterTLSContext?,
     refused: (ClientRefusal, SocketAddress?) -> Void
   ) -> ClientChannel? {
-    let address = loop.name(of: id, peer: true)
+    let address = loop.connections.address(of: id, peer: true)
     if let refusal = enter(address) {
       // Without an address, the client has disconnected already.
       if address != nil || refusal != .plaintext { refused(refusal, address) }
-      loop.reset(id)
+      loop.connections.reset(id)
       return nil
     }
     let session = tls?.makeSession(isServer: true)
     if tls != nil, session == nil {
       leave()
-      loop.reset(id)
+      loop.connections.reset(id)
       return nil
     }
     return ClientChannel(loop, id, session: session)

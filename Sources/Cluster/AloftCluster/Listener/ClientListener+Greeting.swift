@@ -74,7 +74,7 @@ extension ClientListener {
     guard let keys = sessions?.keys else { return .notReady }
     connection.principal = keys.principal(named: greeting.principal)
     guard enterShare(connection) else { return .tooMany }
-    if let timer = connection.timer { loop.cancelTimer(timer) }
+    if let timer = connection.timer { loop.timers.cancel(timer) }
     connection.timer = nil
     connection.isUp = true
     // The secret isn't needed any more; the key's tag and the token's expiry are.
@@ -101,7 +101,7 @@ extension ClientListener {
     if expiry == 0 { return }
     let now = ClientToken.wallNow()
     guard expiry > now else { return refuse(connection, .expired) }
-    connection.timer = loop.startTimer(
+    connection.timer = loop.timers.start(
       afterMilliseconds: min(expiry.saturatingMinus(now), 3_600) * 1_000
     ) { [weak self, weak connection] in
       guard let self, let connection, !connection.isOver else { return }

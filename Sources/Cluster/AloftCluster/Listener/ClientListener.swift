@@ -137,7 +137,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   ) throws(AloftError) -> SocketAddress {
     let request = ListenRequest(
       index: listener, address: address, backlog: 1_024, first: true, handOver: false)
-    let bound = try loop.listen(request, handler: self)
+    let bound = try loop.acceptor.listen(request, handler: self)
     self.listener = listener
     guard case .ip = bound else { return bound }
     for other in loop.siblings where other !== loop {
@@ -168,7 +168,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   func stop() {
     guard !isStopped else { return }
     isStopped = true
-    if let listener { loop.closeListener(listener) }
+    if let listener { loop.acceptor.close(listener) }
     for connection in Array(connections.values) { leave(connection, .notReady) }
     if let listener { for sibling in siblings { sibling.stop(listener) } }
     siblings = []
@@ -177,11 +177,11 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   // MARK: Connections
 
   override package func opened(_ id: ConnectionID) {
-    guard !isStopped else { return loop.reset(id) }
+    guard !isStopped else { return loop.connections.reset(id) }
     guard let channel = gate.accept(id, on: loop, tls, refused: { count($0, $1) }) else { return }
     let connection = enter(.home(channel))
     let pointer = unsafe Unmanaged.passUnretained(connection).toOpaque()
-    loop.setContext(id, UInt(bitPattern: pointer))
+    loop.connections.setContext(id, UInt(bitPattern: pointer))
     let problem = channel.begin { connection.binding = $0 }
     if let problem { refuse(connection, problem) }
   }
@@ -191,7 +191,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
     statistics.accepted += 1
     let connection = ListenerConnection(channel)
     connections[channel.id] = connection
-    connection.timer = loop.startTimer(
+    connection.timer = loop.timers.start(
       afterMilliseconds: UInt64(options.greetingMs)
     ) { [weak self, weak connection] in
       guard let self, let connection, !connection.isUp else { return }
@@ -202,7 +202,9 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   }
 
   private func connection(_ id: ConnectionID) -> ListenerConnection? {
-    guard let pointer = unsafe UnsafeRawPointer(bitPattern: loop.context(id)) else { return nil }
+    guard let pointer = unsafe UnsafeRawPointer(bitPattern: loop.connections.context(id)) else {
+      return nil
+    }
     return unsafe Unmanaged<ListenerConnection>.fromOpaque(pointer).takeUnretainedValue()
   }
 
@@ -269,7 +271,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
     if !connection.channel.isBlocked, connection.waits == .forItself { goOnSoon(connection) }
   }
 
-  override package func ended(_ id: ConnectionID) { loop.close(id) }
+  override package func ended(_ id: ConnectionID) { loop.connections.close(id) }
 
   override package func draining(_ id: ConnectionID) {
     if let connection = connections[id] { leave(connection, .notReady) }
@@ -317,7 +319,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   private func end(_ connection: ListenerConnection) {
     guard !connection.isOver else { return }
     connection.isOver = true
-    if let timer = connection.timer { loop.cancelTimer(timer) }
+    if let timer = connection.timer { loop.timers.cancel(timer) }
     connection.timer = nil
     if connection.isUp { leaveShare(connection) } else { gate.leave() }
     for follower in exchange(&connection.subscriptions, with: [:]).values {

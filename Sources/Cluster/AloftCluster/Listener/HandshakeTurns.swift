@@ -60,7 +60,7 @@ package final class HandshakeTurns: @unchecked Sendable {
     guard !waiting.isEmpty else { return }
     if isServing() { return goOn() }
     let pause = max(1, loop.machine.now().saturatingMinus(began) * Self.pauseFactor / 1_000_000)
-    let timer = loop.startTimer(afterMilliseconds: pause) { [self] in takeTurn() }
+    let timer = loop.timers.start(afterMilliseconds: pause) { [self] in takeTurn() }
     if timer == nil { goOn() }
   }
 

@@ -16,7 +16,7 @@ enum ListenerChannel {
   /// The client's address; nil if it has disconnected.
   var address: SocketAddress? {
     switch self {
-    case .home(let channel): channel.loop.name(of: channel.id, peer: true)
+    case .home(let channel): channel.loop.connections.address(of: channel.id, peer: true)
     case .sibling(let channel): channel.address
     }
   }
@@ -48,14 +48,14 @@ enum ListenerChannel {
 
   func pauseReading() {
     switch self {
-    case .home(let channel): channel.loop.pauseReading(channel.id)
+    case .home(let channel): channel.loop.reader.pause(channel.id)
     case .sibling(let channel): channel.setPaused(true)
     }
   }
 
   func resumeReading() {
     switch self {
-    case .home(let channel): channel.loop.resumeReading(channel.id)
+    case .home(let channel): channel.loop.reader.resume(channel.id)
     case .sibling(let channel): channel.setPaused(false)
     }
   }
@@ -63,7 +63,7 @@ enum ListenerChannel {
   /// Sends what is queued, then closes.
   func close() {
     switch self {
-    case .home(let channel): channel.loop.close(channel.id)
+    case .home(let channel): channel.loop.connections.close(channel.id)
     case .sibling(let channel): channel.close()
     }
   }

@@ -68,14 +68,14 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
   func listen(on address: SocketAddress, listener: UInt16, backlog: Int32) {
     let request = ListenRequest(
       index: listener, address: address, backlog: backlog, first: false, handOver: false)
-    loop.executeUnrefused { [self] in _ = try? loop.listen(request, handler: self) }
+    loop.executeUnrefused { [self] in _ = try? loop.acceptor.listen(request, handler: self) }
   }
 
   /// Accepts no more connections. Those that are open are closed by `close`.
   func stop(_ listener: UInt16) {
     loop.executeUnrefused { [self] in
       isStopped = true
-      loop.closeListener(listener, of: self)
+      loop.acceptor.close(listener, of: self)
     }
   }
 
@@ -114,7 +114,7 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
   func close(_ id: ConnectionID) {
     onConnection(id) { [loop] connection in
       connection.isOver = true
-      loop.close(id)
+      loop.connections.close(id)
     }
   }
 
@@ -134,9 +134,9 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
 
   private func readIfPossible(_ connection: Connection) {
     if connection.isPaused || connection.unprocessed >= Self.unprocessedMax {
-      loop.pauseReading(connection.channel.id)
+      loop.reader.pause(connection.channel.id)
     } else {
-      loop.resumeReading(connection.channel.id)
+      loop.reader.resume(connection.channel.id)
     }
   }
 
@@ -144,18 +144,18 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
     guard connection.owesReport, !connection.channel.isBlocked else { return }
     connection.owesReport = false
     let id = connection.channel.id
-    let queued = loop.queuedBytes(id)
+    let queued = loop.writer.queuedBytes(id)
     atHome { $0.reported(queued, by: id) }
   }
 
   override func opened(_ id: ConnectionID) {
-    guard !isStopped else { return loop.reset(id) }
+    guard !isStopped else { return loop.connections.reset(id) }
     let accepted = home.gate.accept(id, on: loop, tls) { reason, address in
       atHome { $0.count(reason, address) }
     }
     guard let channel = accepted else { return }
     connections[id] = Connection(channel)
-    let address = loop.name(of: id, peer: true)
+    let address = loop.connections.address(of: id, peer: true)
     atHome { [self] in $0.accepted(id, address, by: self) }
     var binding: [UInt8]?
     let problem = channel.begin { binding = $0 }
@@ -209,7 +209,7 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
     reportIfOwed(connection)
   }
 
-  override func ended(_ id: ConnectionID) { loop.close(id) }
+  override func ended(_ id: ConnectionID) { loop.connections.close(id) }
 
   override func draining(_ id: ConnectionID) { atHome { $0.draining(id) } }
 

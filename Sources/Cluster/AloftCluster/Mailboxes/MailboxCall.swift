@@ -42,7 +42,7 @@ final class MailboxCall {
     case .reply(let bytes):
       var reader = unsafe ByteReader(bytes)
       let tag: UInt64 = (try? reader.long()) ?? 0
-      let reply: MessageBlock = unsafe EventLoop.newMessage(copying: reader.rest())
+      let reply: MessageBlock = unsafe MessageMemory.newMessage(copying: reader.rest())
       unsafe reply.header.pointee.tag = tag
       if !ticket.reply(reply) { MessageBlock.release(reply) }
     case .failed(errorCode, let bytes):
@@ -72,7 +72,7 @@ final class MailboxCall {
     let tag: UInt64 = try reader.long()
     priority = try reader.byte() & 3
     mailbox = MailboxID(id, node: 0)
-    payload = unsafe EventLoop.newMessage(copying: reader.rest())
+    payload = unsafe MessageMemory.newMessage(copying: reader.rest())
     pending = PendingCall(withinMilliseconds: UInt64(given.timeout))
     self.onEnd = onEnd
     // The answer takes the stream of answers, where it can't be held up by messages.

@@ -78,7 +78,7 @@ final class RemoteMonitors: @unchecked Sendable {
       home.executeUnrefused { [self] in self?.report(mailbox, reason, prefix: prefix) }
     }
     served[mailbox] = watch
-    EventLoop.monitor(mailbox, watch)
+    EndWatch.monitor(mailbox, watch)
   }
 
   private func report(_ mailbox: MailboxID, _ reason: EndReason, prefix: UInt8) {
@@ -89,8 +89,10 @@ final class RemoteMonitors: @unchecked Sendable {
     var writer = ByteWriter(capacity: 16)
     writer.put(mailbox.rawValue)
     writer.put(UInt8(number))
-    let block: MessageBlock = unsafe writer.withBytes { unsafe EventLoop.newMessage(copying: $0) }
-    EventLoop.send(
+    let block: MessageBlock = unsafe writer.withBytes {
+      unsafe MessageMemory.newMessage(copying: $0)
+    }
+    WaitingSenders.send(
       Message(adopting: block), to: MailboxID(MailboxID(rawValue: 0), node: prefix),
       withinMilliseconds: .max
     ) { _ in }

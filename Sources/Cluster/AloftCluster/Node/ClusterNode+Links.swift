@@ -359,7 +359,7 @@ extension ClusterNode: ReplicatedLogClient, SessionLogClient {
       return unsafe sendAtOnce(to: id, message: message)
     }
     guard pacerTimer == nil else { return }
-    pacerTimer = loop.startTimer(afterMilliseconds: StandbyPacer.delayMs) { [self] in
+    pacerTimer = loop.timers.start(afterMilliseconds: StandbyPacer.delayMs) { [self] in
       pacerTimer = nil
       send(pacer.release())
     }

@@ -12,7 +12,7 @@ extension ClusterNode {
     let gateway = NodeGateway(self, peer, prefix: prefix)
     var mailboxOptions = MailboxLimits(capacity: options.queueMax)
     mailboxOptions.turnMax = 1_024
-    guard let mailbox = try? loop.openMailbox(mailboxOptions, handler: gateway) else { return }
+    guard let mailbox = try? loop.mailboxes.open(mailboxOptions, handler: gateway) else { return }
     gateway.mailbox = mailbox
     gateways[peer.id] = gateway
     RemoteGateways.set(gateway, mailbox, for: prefix, messageMax: peer.messageMax, on: loop)

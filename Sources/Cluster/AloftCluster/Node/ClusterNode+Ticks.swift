@@ -21,7 +21,7 @@ extension ClusterNode {
   /// - Parameter end: kept by the timer alone, so that the loop's end releases it.
   func startTicks(afterNs delay: UInt64, _ end: Promise<Void>) {
     ticksEnd = end
-    tickTimer = loop.startTimer(
+    tickTimer = loop.timers.start(
       afterMilliseconds: Self.milliseconds(delay), period: UInt32(core.options.tick / 1_000_000)
     ) { [self] in
       if isStopped { end.complete(()) } else { tickAndRest() }
@@ -48,7 +48,7 @@ extension ClusterNode {
   /// A timer that is only put off would still wake the loop at its former time.
   private func restartTicks(afterNs delay: UInt64) {
     guard let tickTimer, let ticksEnd else { return }
-    loop.cancelTimer(tickTimer)
+    loop.timers.cancel(tickTimer)
     startTicks(afterNs: delay, ticksEnd)
   }
 
@@ -103,7 +103,8 @@ extension ClusterNode {
     // A tick that is late must still show the core by how much.
     guard next < core.tickDueAt ?? 0 else { return true }
     core.tickDueAt = next
-    _ = loop.rearmTimer(tickTimer, afterMilliseconds: Self.milliseconds(next.saturatingMinus(now)))
+    _ = loop.timers.rearm(
+      tickTimer, afterMilliseconds: Self.milliseconds(next.saturatingMinus(now)))
     return true
   }
 

@@ -296,7 +296,7 @@ package final class ClusterNode: @unchecked Sendable {
     // heartbeats: their messages are read first. They can't know a port that the kernel chooses.
     guard core.start.isFounding, options.listen.port != 0 else { return go(with: backend) }
     let patience = max(300, 12 * UInt64(options.timing.heartbeatMilliseconds))
-    tickTimer = loop.startTimer(afterMilliseconds: patience) {
+    tickTimer = loop.timers.start(afterMilliseconds: patience) {
       if !self.isStopped { self.go(with: backend) }
     }
   }
@@ -405,8 +405,8 @@ package final class ClusterNode: @unchecked Sendable {
   func end(_ reason: ClusterEnd?) {
     guard !isStopped else { return }
     isStopped = true
-    if let tickTimer { loop.cancelTimer(tickTimer) }
-    if let pacerTimer { loop.cancelTimer(pacerTimer) }
+    if let tickTimer { loop.timers.cancel(tickTimer) }
+    if let pacerTimer { loop.timers.cancel(pacerTimer) }
     for probe in probes.values { probe.end() }
     // Their callbacks retain this node.
     probes = [:]
@@ -456,7 +456,7 @@ package final class ClusterNode: @unchecked Sendable {
   private func release() {
     keeper = nil
     if links.hasEnded { return }
-    _ = loop.startTimer(afterMilliseconds: 5) { self.release() }
+    _ = loop.timers.start(afterMilliseconds: 5) { self.release() }
   }
 }
 

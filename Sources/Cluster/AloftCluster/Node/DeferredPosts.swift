@@ -71,7 +71,7 @@ final class DeferredPosts: @unchecked Sendable {
 
   func append(_ post: Post) {
     let id: MailboxID = MailboxID(rawValue: post.mailbox)
-    let block: MessageBlock = unsafe EventLoop.newMessage(copying: post.bytes)
+    let block: MessageBlock = unsafe MessageMemory.newMessage(copying: post.bytes)
     unsafe block.header.pointee.tag = post.tag
     unsafe block.header.pointee.priority = post.priority
     if hasQueue(for: id) { return append(.message(block), cost: Self.cost(block), for: id) }
@@ -123,7 +123,7 @@ final class DeferredPosts: @unchecked Sendable {
       self?.sendQueue(for: id)
     }
     // The outcome comes on any loop, or during the call: the rest follows in a job.
-    EventLoop.send(
+    WaitingSenders.send(
       Message(adopting: block), to: id, priority: priority, withinMilliseconds: .max
     ) { outcome in loop.executeUnrefused { goOn(outcome) } }
   }
@@ -151,7 +151,7 @@ final class DeferredPosts: @unchecked Sendable {
         let cost: Int = Self.cost(block)
         queue.bytes -= cost
         let priority: UInt8 = unsafe block.header.pointee.priority
-        let result: SendResult = EventLoop.send(block, to: id, priority: priority)
+        let result: SendResult = MessageRouter.send(block, to: id, priority: priority)
         if result == .full || result == .busy { return wait(block, at: id) }
         if result != .accepted { MessageBlock.release(block) }
         finished(cost, isAccepted: result == .accepted)
@@ -187,9 +187,11 @@ extension ClusterNode {
     let id: MailboxID = MailboxID(rawValue: post.mailbox)
     let result: SendResult =
       if let holder: MessageBlock = post.holder {
-        unsafe loop.deliver(post.bytes, of: holder, tag: post.tag, to: id, priority: post.priority)
+        unsafe loop.router.deliver(
+          post.bytes, of: holder, tag: post.tag, to: id, priority: post.priority)
       } else {
-        unsafe loop.deliver(copying: post.bytes, tag: post.tag, to: id, priority: post.priority)
+        unsafe loop.router.deliver(
+          copying: post.bytes, tag: post.tag, to: id, priority: post.priority)
       }
     if result == .accepted { return true }
     if result == .full || result == .busy { return false }

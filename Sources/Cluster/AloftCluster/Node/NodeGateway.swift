@@ -116,7 +116,7 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
 
   private func setServed(_ id: MailboxID, _ isServed: Bool) {
     let loop: EventLoop = unsafe node.loop
-    if isServed { loop.resumeMailbox(id) } else { loop.suspendMailbox(id) }
+    if isServed { loop.mailboxes.resume(id) } else { loop.mailboxes.suspend(id) }
   }
 
   // MARK: The end
@@ -127,7 +127,7 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
     if !isDraining {
       isDraining = true
       if delayingMonitors { divertToTail() }
-      unsafe node.loop.closeMailbox(mailbox, drain: true)
+      unsafe node.loop.mailboxes.close(mailbox, drain: true)
     }
     return hasDrained && held == nil && ahead == 0 && pauses.isEmpty
   }
@@ -138,19 +138,19 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   /// messages of another priority wait behind it.
   private func divertToTail() {
     let loop: EventLoop = unsafe node.loop
-    guard let tail: MailboxID = try? loop.openMailbox(handler: self) else { return }
-    let waiting: Int = loop.mailboxStatistics(mailbox)?.depth ?? 0
-    let marked: SendResult = unsafe loop.deliver(
+    guard let tail: MailboxID = try? loop.mailboxes.open(handler: self) else { return }
+    let waiting: Int = loop.mailboxes.statistics(mailbox)?.depth ?? 0
+    let marked: SendResult = unsafe loop.router.deliver(
       copying: UnsafeRawBufferPointer(start: nil, count: 0), tag: 0, to: mailbox, priority: 1)
-    guard marked == .accepted else { return loop.closeMailbox(tail) }
+    guard marked == .accepted else { return loop.mailboxes.close(tail) }
     self.tail = tail
     ahead = waiting
     delaysMonitors = true
     serve()
     RemoteGateways.set(RemoteWay(), tail, for: prefix, messageMax: peer.messageMax, on: loop)
     // In this order, because the tail's drain waits for those who have found either one open.
-    loop.closeMailbox(mailbox, drain: true)
-    loop.closeMailbox(tail, drain: true)
+    loop.mailboxes.close(mailbox, drain: true)
+    loop.mailboxes.close(tail, drain: true)
     RemoteGateways.remove(mailbox, for: prefix, on: loop)
   }
 
@@ -182,7 +182,9 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
     let loop: EventLoop = unsafe node.loop
     RemoteGateways.remove(tail ?? mailbox, for: prefix, on: loop)
     isClosed = true
-    let waiting: Int = loop.closeWay(mailbox) + (tail.map(loop.closeWay) ?? 0)
+    let waiting: Int =
+      RemoteGateways.close(mailbox, on: loop)
+      + (tail.map { RemoteGateways.close($0, on: loop) } ?? 0)
     return pauses.discard() + (held.take() == nil ? waiting : waiting + 1)
   }
 }

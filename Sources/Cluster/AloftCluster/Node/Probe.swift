@@ -37,7 +37,7 @@ final class Probe: ConnectionHandler, @unchecked Sendable {
 
   func begin() {
     do throws(AloftError) {
-      connection = try loop.connect(to: address, handler: self)
+      connection = try loop.connections.connect(to: address, handler: self)
     } catch {
       finish(error.errno == ECONNREFUSED ? .refused : .unknown)
     }
@@ -45,9 +45,9 @@ final class Probe: ConnectionHandler, @unchecked Sendable {
 
   func end() {
     hasEnded = true
-    if let timer { loop.cancelTimer(timer) }
+    if let timer { loop.timers.cancel(timer) }
     timer = nil
-    if let connection { loop.reset(connection) }
+    if let connection { loop.connections.reset(connection) }
     connection = nil
   }
 
@@ -58,7 +58,7 @@ final class Probe: ConnectionHandler, @unchecked Sendable {
   }
 
   private func wait(_ milliseconds: UInt64, _ body: @escaping () -> Void) {
-    timer = loop.startTimer(afterMilliseconds: milliseconds) { [weak self] in
+    timer = loop.timers.start(afterMilliseconds: milliseconds) { [weak self] in
       self?.timer = nil
       body()
     }
@@ -70,12 +70,12 @@ final class Probe: ConnectionHandler, @unchecked Sendable {
 
   override func received(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) { finish(.accepted) }
 
-  override func ended(_ id: ConnectionID) { loop.reset(id) }
+  override func ended(_ id: ConnectionID) { loop.connections.reset(id) }
 
   override func closed(_ id: ConnectionID, _ reason: CloseReason) {
     if hasEnded { return }
     connection = nil
-    if let timer { loop.cancelTimer(timer) }
+    if let timer { loop.timers.cancel(timer) }
     timer = nil
     if case .system(let errno) = reason, errno == ECONNREFUSED { return finish(.refused) }
     if case .connectTimeout = reason { return finish(.unknown) }

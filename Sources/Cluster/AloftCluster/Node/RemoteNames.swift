@@ -127,14 +127,16 @@ final class RemoteNames: @unchecked Sendable {
     let goOn: @Sendable () -> Void = { [weak self] in
       if let self, !isDetached { body(self) }
     }
-    if node.loop.startTimer(afterMilliseconds: 1, goOn) == nil { node.loop.executeUnrefused(goOn) }
+    if node.loop.timers.start(afterMilliseconds: 1, goOn) == nil {
+      node.loop.executeUnrefused(goOn)
+    }
   }
 
   /// A name may have been registered here; its present target counts.
   fileprivate func registered(_ name: Name, _ target: Target) {
     guard hasBegun else { return early.append((name, target)) }
     guard target.isMailbox, !target.isRemote, find(name) == target,
-      EventLoop.isOpen(MailboxID(rawValue: target.rawValue))
+      MailboxAdmission.isOpen(MailboxID(rawValue: target.rawValue))
     else { return }
     if let former = own[name] {
       if former == target.rawValue { return }

@@ -86,7 +86,7 @@ package final class SessionRelay: @unchecked Sendable {
   package var readsHere: UInt64 { readsAtLeast.load(ordering: .relaxed) }
 
   /// Whether the caller is on the home loop, where a job waits that may write to a session.
-  package var wouldOvertake: Bool { home.isCurrent && home.hasQueuedClosures }
+  package var wouldOvertake: Bool { home.isCurrent && home.scheduler.hasQueuedClosures }
 
   var hasOtherLoops: Bool { lanes.count > 1 }
 
@@ -120,7 +120,7 @@ package final class SessionRelay: @unchecked Sendable {
     case .linearizable: return readLatest(id, principal, body)
     case .beforeCreating:
       // Only the home loop knows of the writes that a creation would have to follow.
-      return home.isCurrent && !home.hasQueuedClosures
+      return home.isCurrent && !home.scheduler.hasQueuedClosures
         && sessions?.requests.router.isWriting(id) == false && readLatest(id, principal, body)
     case .peek, .describe, .confirmed: return false
     case .atLeast(let token):

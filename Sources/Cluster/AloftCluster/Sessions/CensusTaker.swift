@@ -64,7 +64,7 @@ package struct CensusTaker {
         all?.page.reserveCapacity(min(max, found.ofPrincipal))
         // Each page has a turn of its own.
         let goOn: () -> Void = { ask(after: found.page.last, left: left - Self.pageMax) }
-        let timer: TimerID? = scheduler.loop.startTimer(afterMilliseconds: 1, goOn)
+        let timer: TimerID? = scheduler.loop.timers.start(afterMilliseconds: 1, goOn)
         if timer == nil { goOn() }
       }
     }
@@ -116,7 +116,7 @@ package struct CensusTaker {
       sum.page = Array(sum.page.sorted { $0.precedes($1) }.prefix(question.max))
       if isComplete { return answer(sum) }
       if scheduler.hasStopped || scheduler.now() >= deadline { return answer(nil) }
-      let timer: TimerID? = scheduler.loop.startTimer(afterMilliseconds: Self.censusPauseMs) {
+      let timer: TimerID? = scheduler.loop.timers.start(afterMilliseconds: Self.censusPauseMs) {
         askOwners(question, deadline: deadline, answer)
       }
       if timer == nil { answer(nil) }

@@ -19,7 +19,9 @@ final class ReadinessWaiters {
     if scheduler.hasStopped { return answer(nil) }
     if let value: Value = attempt(subject) { return answer(value) }
     let promise = Promise<Value?>(ended: nil, answer)
-    _ = scheduler.loop.startTimer(afterMilliseconds: UInt64(milliseconds)) { promise.complete(nil) }
+    _ = scheduler.loop.timers.start(afterMilliseconds: UInt64(milliseconds)) {
+      promise.complete(nil)
+    }
     attempts.append { [scheduler, unowned subject] in
       if scheduler.hasStopped || promise.isCompleted {
         promise.complete(nil)

@@ -54,7 +54,7 @@ final class SessionScheduler: TurnEndHandler, @unchecked Sendable {
 
   /// Runs `body` in the loop's next turn, unless the node has ended.
   func inNextTurn(_ body: @escaping () -> Void) {
-    loop.endTurnEarly()
+    loop.scheduler.endTurnEarly()
     after(milliseconds: 0, body)
   }
 
@@ -63,7 +63,7 @@ final class SessionScheduler: TurnEndHandler, @unchecked Sendable {
     nonisolated(unsafe) let body: () -> Void = body
     let run: @Sendable () -> Void = { [self] in if !hasStopped { unsafe body() } }
     if milliseconds > 0 {
-      let timer: TimerID? = loop.startTimer(afterMilliseconds: milliseconds, run)
+      let timer: TimerID? = loop.timers.start(afterMilliseconds: milliseconds, run)
       if timer != nil { return }
     }
     loop.executeUnrefused(run)

@@ -31,7 +31,7 @@ final class Teardown: @unchecked Sendable {
   private func goOn() {
     steps = steps.filter { $0() }
     guard !steps.isEmpty else { return whenDone.take()?() ?? () }
-    loop.endTurnEarly()
+    loop.scheduler.endTurnEarly()
     loop.executeUnrefused { [self] in goOn() }
   }
 }

@@ -47,7 +47,7 @@ package final class RowFeeder: @unchecked Sendable {
       (bytes, now) = (0, loop.machine.now())
       steps += 1
       guard now >= end || steps == Self.stepsMax else { continue }
-      loop.endTurnEarly()
+      loop.scheduler.endTurnEarly()
       return feedLater()
     }
     done(true)

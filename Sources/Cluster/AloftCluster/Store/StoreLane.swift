@@ -97,7 +97,7 @@ final class StoreLane: @unchecked Sendable {
       onFailure?(error)
       if call.repeats(error) {
         let again = { [self] in attempt(call, pauseMs: min(2 * pauseMs, Self.pauseMaxMs)) }
-        if loop.startTimer(afterMilliseconds: pauseMs, again) == nil { again() }
+        if loop.timers.start(afterMilliseconds: pauseMs, again) == nil { again() }
         return
       }
     } else if failure != nil {

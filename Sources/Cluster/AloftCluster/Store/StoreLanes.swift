@@ -89,7 +89,7 @@ final class StoreLanes: @unchecked Sendable {
     if !keepsPartialSet { for lane in all { lane.disconnect() } }
     let pauseMs: UInt64 = Self.pauseMinMs + loop.machine.randomWord() % (3 * Self.pauseMinMs)
     let again = { [self] in prepare(done) }
-    if loop.startTimer(afterMilliseconds: pauseMs, again) == nil { again() }
+    if loop.timers.start(afterMilliseconds: pauseMs, again) == nil { again() }
   }
 
   private static func connect(_ store: any StoreClient) throws(PostgresError) {
@@ -111,14 +111,14 @@ final class StoreLanes: @unchecked Sendable {
 
   func close(_ closed: @escaping () -> Void) {
     onClosed = closed
-    let timer: TimerID? = loop.startTimer(afterMilliseconds: Self.closingMs) { [self] in
+    let timer: TimerID? = loop.timers.start(afterMilliseconds: Self.closingMs) { [self] in
       onClosed.take()?()
     }
     for lane in all {
       lane.close { [self] in
         open -= 1
         guard open == 0, let closed = onClosed.take() else { return }
-        if let timer { loop.cancelTimer(timer) }
+        if let timer { loop.timers.cancel(timer) }
         closed()
       }
     }

@@ -85,12 +85,14 @@ final class StoreLog: NodeLog, @unchecked Sendable {
       lane.onAttempt = nil
     }
     guard let call: LogCall = resignation(of: node) else { return close() }
-    resignationTimer = node.loop.startTimer(afterMilliseconds: Self.resignationMs) { self.close() }
+    resignationTimer = node.loop.timers.start(afterMilliseconds: Self.resignationMs) {
+      self.close()
+    }
     guard resignationTimer != nil else { return close() }
     lanes.log.call {
       try $0.perform(call)
     } done: { [self, loop = node.loop] _ in
-      if let resignationTimer { loop.cancelTimer(resignationTimer) }
+      if let resignationTimer { loop.timers.cancel(resignationTimer) }
       close()
     }
   }

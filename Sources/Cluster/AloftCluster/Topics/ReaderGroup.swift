@@ -145,7 +145,7 @@ final class ReaderGroup: @unchecked Sendable {
       lastBatch = nil
     } else {
       schedule()
-      loop.endTurnEarly()
+      loop.scheduler.endTurnEarly()
     }
   }
 

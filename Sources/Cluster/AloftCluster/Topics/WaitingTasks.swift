@@ -109,7 +109,7 @@ package final class WaitingTasks: Sendable {
     loop.executeSurely { [self] in
       resume(waiters.prefix(Self.resumedPerTurn), from: feed)
       guard waiters.count > Self.resumedPerTurn else { return }
-      if loop.isCurrent { loop.endTurnEarly() }
+      if loop.isCurrent { loop.scheduler.endTurnEarly() }
       resumeLater(waiters.dropFirst(Self.resumedPerTurn), from: feed)
     }
   }

@@ -294,12 +294,12 @@ extension LinkTable {
     unsafe calls.pointee.armed = tick
     let now = loop.turnTime / 1_000_000
     let delay = max(tick.saturatingMinus(now), 1)
-    if let timer = callTimer, loop.rearmTimer(timer, afterMilliseconds: delay) { return }
+    if let timer = callTimer, loop.timers.rearm(timer, afterMilliseconds: delay) { return }
     callTimer = startTimer(after: delay) { self.endOverdueCalls() }
   }
 
   func stopCallTimer() {
-    if let callTimer { loop.cancelTimer(callTimer) }
+    if let callTimer { loop.timers.cancel(callTimer) }
     callTimer = nil
   }
 

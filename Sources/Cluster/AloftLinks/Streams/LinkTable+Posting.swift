@@ -158,7 +158,7 @@ extension LinkTable {
       return unsafe refuse(state, number, stream)
     }
     // The credit may be in the socket already.
-    loop.endTurnEarly()
+    loop.scheduler.endTurnEarly()
     let fresh = Waiting(MessageBlock.allocate(count: most))
     unsafe fresh.block.header.pointee.count = 0
     unsafe fresh.name(.posts, kind: 0, sequence: stream.pointee.sequence)
@@ -188,7 +188,7 @@ extension LinkTable {
     _ stream: UnsafeMutablePointer<OutStream>
   ) -> LinkSendResult {
     unsafe counts.pointee.wouldBlocks += 1
-    loop.endTurnEarly()
+    loop.scheduler.endTurnEarly()
     if unsafe !stream.pointee.isAwaited {
       unsafe stream.pointee.isAwaited = true
       unsafe state.pointee.awaited.append(number)

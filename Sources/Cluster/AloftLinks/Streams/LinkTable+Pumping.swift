@@ -119,7 +119,7 @@ extension LinkTable {
     guard count > 0, let block = unsafe state.pointee.staging else { return }
     if count <= 1_024, unsafe isPlain(state) && state.pointee.outbox.isEmpty {
       let bytes = unsafe UnsafeRawBufferPointer(start: block.header.pointee.bytes, count: count)
-      if unsafe loop.write(state.pointee.connection, bytes) == .accepted {
+      if unsafe loop.writer.write(state.pointee.connection, bytes) == .accepted {
         unsafe counts.pointee.bytesSent += UInt64(count)
         unsafe state.pointee.progress.own.sent &+= UInt32(truncatingIfNeeded: count)
         unsafe state.pointee.staged = 0
@@ -157,7 +157,7 @@ extension LinkTable {
     }
     unsafe counts.pointee.bytesSent += UInt64(block.header.pointee.count)
     if unsafe state.pointee.outbox.isEmpty {
-      switch unsafe loop.write(state.pointee.connection, adopting: block) {
+      switch unsafe loop.writer.write(state.pointee.connection, adopting: block) {
       case .accepted: return
       case .closed:
         MessageBlock.release(block)
@@ -172,7 +172,7 @@ extension LinkTable {
 
   /// The encryption has failed; the end of the socket is handled later.
   private func breakOff(_ state: UnsafeMutablePointer<PeerState>) {
-    unsafe loop.reset(state.pointee.connection)
+    unsafe loop.connections.reset(state.pointee.connection)
   }
 
   /// The connection has room again.
@@ -182,7 +182,7 @@ extension LinkTable {
     else { return }
     let state = unsafe peer.state
     while let block = unsafe state.pointee.outbox.first {
-      guard loop.write(id, adopting: block) == .accepted else { return }
+      guard loop.writer.write(id, adopting: block) == .accepted else { return }
       unsafe state.pointee.outbox.removeFirst()
     }
     unsafe state.pointee.isBlocked = false

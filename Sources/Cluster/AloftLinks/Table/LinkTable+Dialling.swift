@@ -22,7 +22,7 @@ extension LinkTable {
     var request = ListenRequest(
       index: listener, address: address, backlog: 128, first: true, handOver: false)
     request.isUrgent = true
-    let bound = try loop.listen(request, handler: handler)
+    let bound = try loop.acceptor.listen(request, handler: handler)
     listeners.append(listener)
     return bound
   }
@@ -46,7 +46,7 @@ extension LinkTable {
   }
 
   func forgetTimer(_ dial: Dial) {
-    if let timer = dial.timer { loop.cancelTimer(timer) }
+    if let timer = dial.timer { loop.timers.cancel(timer) }
   }
 
   private func dial(_ number: UInt32) {
@@ -74,7 +74,7 @@ extension LinkTable {
   func startTimer(
     after milliseconds: UInt64, period: UInt32 = 0, _ action: @escaping () -> Void
   ) -> TimerID? {
-    loop.startTimer(
+    loop.timers.start(
       afterMilliseconds: milliseconds, period: period, action)
   }
 
@@ -108,7 +108,9 @@ extension LinkTable {
       refuse(address, .plaintext)
       return false
     }
-    guard let id = try? loop.connect(to: address, handler: handler) else { return false }
+    guard let id = try? loop.connections.connect(to: address, handler: handler) else {
+      return false
+    }
     let connection = LinkConnection(
       id, role: .dialler, channel: channel, address: address, dial: dial, lengthMax: lengthMax)
     connection.peer = peer
@@ -124,7 +126,7 @@ extension LinkTable {
   func admit(_ connection: LinkConnection) {
     connections[connection.id] = connection
     let pointer = unsafe Unmanaged.passUnretained(connection).toOpaque()
-    loop.setContext(connection.id, UInt(bitPattern: pointer))
+    loop.connections.setContext(connection.id, UInt(bitPattern: pointer))
     connection.timer = startTimer(after: UInt64(options.handshakeTimeout)) {
       guard connection.isPending else { return }
       connection.timer = nil

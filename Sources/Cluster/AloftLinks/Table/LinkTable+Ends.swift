@@ -35,7 +35,7 @@ extension LinkTable {
 
   /// The timer and the count are for handshakes that are under way.
   private func leaveHandshake(_ connection: LinkConnection) {
-    if let timer = connection.timer { loop.cancelTimer(timer) }
+    if let timer = connection.timer { loop.timers.cancel(timer) }
     connection.timer = nil
     if connection.role == .acceptor, connection.isPending { handshakes -= 1 }
     if let name = connection.handshake?.peer?.name, proving[name] === connection {
@@ -198,7 +198,7 @@ extension LinkTable {
       refuse(connection.address, reason, why: why)
     }
     // The handshake's output is sent first.
-    loop.close(connection.id)
+    loop.connections.close(connection.id)
     if connection.channel == .heartbeat {
       if connection.role == .dialler { heartbeatsFailed(connection) }
     } else if reason == .itself {
@@ -215,14 +215,18 @@ extension LinkTable {
     case .connecting, .encrypting, .handshaking:
       leaveHandshake(connection)
       connection.phase = .over
-      loop.reset(connection.id)
+      loop.connections.reset(connection.id)
     case .up:
       connection.phase = .over
       if connection.channel == .data { sendGoodbye(connection, reason) }
       if case .fault = reason { unsafe counts.pointee.faults += 1 }
       // A silent peer won't receive what is queued for it.
       let isLost: Bool = reason == .silent || reason == .stalled
-      if isLost { loop.reset(connection.id) } else { loop.close(connection.id) }
+      if isLost {
+        loop.connections.reset(connection.id)
+      } else {
+        loop.connections.close(connection.id)
+      }
       if connection.channel == .data {
         goDown(connection, reason)
       } else {
@@ -287,11 +291,11 @@ extension LinkTable {
   /// The peer has closed its side.
   func peerEnded(_ id: ConnectionID) {
     guard let connection = connection(id) else {
-      loop.close(id)
+      loop.connections.close(id)
       return
     }
     closed(connection, .peer)
-    loop.close(id)
+    loop.connections.close(id)
   }
 
   func closed(_ id: ConnectionID, _ reason: CloseReason) {

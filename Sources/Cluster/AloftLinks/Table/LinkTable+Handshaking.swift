@@ -5,7 +5,9 @@ import AloftQueue
 /// From a connection's first byte to its link.
 extension LinkTable {
   func connection(_ id: ConnectionID) -> LinkConnection? {
-    guard let pointer = unsafe UnsafeRawPointer(bitPattern: loop.context(id)) else { return nil }
+    guard let pointer = unsafe UnsafeRawPointer(bitPattern: loop.connections.context(id)) else {
+      return nil
+    }
     return unsafe Unmanaged<LinkConnection>.fromOpaque(pointer).takeUnretainedValue()
   }
 
@@ -15,18 +17,18 @@ extension LinkTable {
       return
     }
     unsafe counts.pointee.accepted += 1
-    let address = loop.name(of: id, peer: true)
+    let address = loop.connections.address(of: id, peer: true)
     if address == nil, !isAllowed(nil) {
       // It has disconnected already, as a probe does that only tests whether a process listens.
       unsafe counts.pointee.refused[.ended, default: 0] += 1
-      return loop.reset(id)
+      return loop.connections.reset(id)
     }
     let refusal: LinkRefusal? =
       isStopped || handshakes >= options.handshakesMax
       ? .tooMany : isAllowed(address) ? nil : .plaintext
     if let refusal {
       refuse(address, refusal)
-      loop.reset(id)
+      loop.connections.reset(id)
       return
     }
     let connection = LinkConnection(
@@ -53,7 +55,7 @@ extension LinkTable {
   /// Continues the TLS handshake.
   func encrypt(_ connection: LinkConnection) {
     guard let session = connection.session else { return }
-    let step = unsafe session.shakeHands { _ = unsafe loop.write(connection.id, $0) }
+    let step = unsafe session.shakeHands { _ = unsafe loop.writer.write(connection.id, $0) }
     switch step {
     case .needsMore: break
     case .done(let binding): beginHandshake(connection, binding: binding)
@@ -85,9 +87,9 @@ extension LinkTable {
     unsafe output.withUnsafeBytes { bytes in
       // A new connection has room for these few bytes.
       if let session = connection.session {
-        _ = unsafe session.write(bytes) { _ = unsafe loop.write(connection.id, $0) }
+        _ = unsafe session.write(bytes) { _ = unsafe loop.writer.write(connection.id, $0) }
       } else {
-        _ = unsafe loop.write(connection.id, bytes)
+        _ = unsafe loop.writer.write(connection.id, bytes)
       }
     }
   }

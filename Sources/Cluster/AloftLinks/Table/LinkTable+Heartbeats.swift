@@ -11,7 +11,7 @@ extension LinkTable {
   /// quarter longer for the next call.
   package func sendHeartbeatsNow() {
     guard let heartbeatTimer else { return }
-    loop.cancelTimer(heartbeatTimer)
+    loop.timers.cancel(heartbeatTimer)
     startHeartbeats(afterMs: options.heartbeatInterval * 5 / 4)
     heartbeatsAreDue()
   }
@@ -53,7 +53,7 @@ extension LinkTable {
       let gapMax: UInt64 = UInt64(connection.heartbeatGapMax) * 1_000_000
       if let sentAt = connection.heartbeatSentAt, nextAt <= sentAt + gapMax { continue }
       // The previous heartbeats haven't been sent yet: more would only pile up.
-      guard loop.queuedBytes(connection.id) == 0 else { continue }
+      guard loop.writer.queuedBytes(connection.id) == 0 else { continue }
       unsafe counts.pointee.heartbeatsSent += 1
       connection.heartbeatSentAt = loop.turnTime
       let header = RecordHeader(
@@ -70,7 +70,7 @@ extension LinkTable {
   ) {
     assert(bytes.count <= 1 << 10, "heartbeats must fit into any packet")
     guard peer.isBacklogged, let connection = peer.heartbeats,
-      loop.queuedBytes(connection.id) < Self.gatheredMax
+      loop.writer.queuedBytes(connection.id) < Self.gatheredMax
     else { return }
     let header = RecordHeader(.message, length: bytes.count, kind: kind, stream: stream)
     unsafe write(header, bytes, to: connection)
@@ -86,10 +86,10 @@ extension LinkTable {
         .copyMemory(from: body)
       let bytes = UnsafeRawBufferPointer(memory)
       guard let session = connection.session else {
-        _ = unsafe loop.write(connection.id, bytes)
+        _ = unsafe loop.writer.write(connection.id, bytes)
         return
       }
-      _ = unsafe session.write(bytes) { _ = unsafe loop.write(connection.id, $0) }
+      _ = unsafe session.write(bytes) { _ = unsafe loop.writer.write(connection.id, $0) }
     }
   }
 

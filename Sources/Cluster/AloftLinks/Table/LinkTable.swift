@@ -196,10 +196,10 @@ package final class LinkTable: TurnEndHandler, @unchecked Sendable {
   package func stop() {
     guard !isStopped else { return }
     isStopped = true
-    for index in listeners { loop.closeListener(index) }
+    for index in listeners { loop.acceptor.close(index) }
     for dial in dials.values { forgetTimer(dial) }
     dials = [:]
-    if let heartbeatTimer { loop.cancelTimer(heartbeatTimer) }
+    if let heartbeatTimer { loop.timers.cancel(heartbeatTimer) }
     heartbeatTimer = nil
     for connection in Array(connections.values) { end(connection, .stopped) }
     failOwnCalls()

@@ -129,7 +129,7 @@ extension Session: ReadableSession {
   /// A task that polls a session must not keep its thread. A loop knows when its turn is over;
   /// elsewhere the clock picks one read in 128.
   private static func isTimeToYield() -> Bool {
-    AloftEngine.EventLoop.current?.isTimeToPass(after: 0)
+    AloftEngine.EventLoop.current?.scheduler.isTimeToYield(after: 0)
       ?? ((ClusterNode.monotonicNow() &* 0x9E37_79B9_7F4A_7C15) >> 57 == 0)
   }
 }

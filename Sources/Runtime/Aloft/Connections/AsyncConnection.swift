@@ -132,7 +132,7 @@ public final class AsyncConnection: Sendable {
     }
     guard try stream.tryWrite(bytes) else { return .mustWait }
     // A peer that keeps up would else have the loop to itself.
-    return eventLoop.core.isTimeToPass(after: bytes.count) ? .writtenMustPass : .written
+    return eventLoop.core.scheduler.isTimeToYield(after: bytes.count) ? .writtenMustPass : .written
   }
 
   @usableFromInline

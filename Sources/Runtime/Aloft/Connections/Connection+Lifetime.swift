@@ -20,12 +20,12 @@ extension Connection {
   /// Whether its input is left unread: because of ``pauseReading()``, queued output, a mailbox's
   /// back-pressure or a shutdown.
   public var isReadingPaused: Bool {
-    AloftEngine.EventLoop.owner(of: id)?.isReadingPaused(id) ?? false
+    AloftEngine.EventLoop.owner(of: id)?.reader.isPaused(id) ?? false
   }
 
   /// As `isHeldUp`, for a deadline that a peer must not put off by sending more.
   package var isPausedOrBehind: Bool {
-    AloftEngine.EventLoop.owner(of: id)?.isHeldUp(id, byInput: false) ?? false
+    AloftEngine.EventLoop.owner(of: id)?.timeouts.isHeldUp(id, byInput: false) ?? false
   }
 
   /// Calls ``close()`` on the connection's loop, after everything that the calling thread has sent

@@ -40,25 +40,25 @@ public struct Connection: Hashable, Sendable {
   @discardableResult
   public func write(_ bytes: RawSpan) -> WriteResult {
     unsafe bytes.withUnsafeBytes { buffer in
-      unsafe AloftEngine.EventLoop.write(id, buffer)
+      unsafe ConnectionWriter.write(id, buffer)
     }
   }
 
   /// The same for a caller that sees to `wouldBlock`, whatever the handler is.
   package func offer(_ bytes: RawSpan) -> WriteResult {
     unsafe bytes.withUnsafeBytes { buffer in
-      unsafe loop?._withUnsafeGuaranteedRef { unsafe $0.write(id, buffer) } ?? .closed
+      unsafe loop?._withUnsafeGuaranteedRef { unsafe $0.writer.write(id, buffer) } ?? .closed
     }
   }
 
   /// The result of a `write` that has to wait behind output which the caller keeps.
   package func refuseWrite() -> WriteResult {
-    unsafe loop?._withUnsafeGuaranteedRef { $0.refuseWrite(to: id) } ?? .closed
+    unsafe loop?._withUnsafeGuaranteedRef { $0.rejectedWrites.reject(writeTo: id) } ?? .closed
   }
 
   /// Whether its output is above the high-water mark. If so, `writable` follows.
   package func pauseIfBehind() -> Bool {
-    unsafe loop?._withUnsafeGuaranteedRef { $0.pauseIfBehind(id) } ?? false
+    unsafe loop?._withUnsafeGuaranteedRef { $0.reader.pauseIfBehind(id) } ?? false
   }
 
   /// Writes an array of bytes.
@@ -73,7 +73,7 @@ public struct Connection: Hashable, Sendable {
   @discardableResult
   public func writeFrame(_ payload: RawSpan) -> WriteResult {
     unsafe payload.withUnsafeBytes { buffer in
-      unsafe LoopTable.writeFrame(id, buffer)
+      unsafe ConnectionWriter.writeFrame(id, buffer)
     }
   }
 
@@ -91,7 +91,7 @@ public struct Connection: Hashable, Sendable {
     _ message: consuming Message, _ done: (@Sendable (WriteResult) -> Void)? = nil
   ) -> SendResult {
     let block = message.take()
-    let result = AloftEngine.EventLoop.post(block, to: id, done)
+    let result = PostedCall.send(.post(block), to: id, done: done)
     if result != .accepted { MessageBlock.release(block) }
     return result
   }
@@ -132,8 +132,8 @@ public struct Connection: Hashable, Sendable {
   /// the same.
   public func setHandler(_ handler: some ConnectionHandler) {
     unsafe loop?._withUnsafeGuaranteedRef {
-      guard let settings = $0.settings(of: id) else { return }
-      $0.setHandler(id, HandlerAdapter(handler, settings: settings))
+      guard let settings = $0.connections.settings(of: id) else { return }
+      $0.connections.setHandler(id, HandlerAdapter(handler, settings: settings))
     }
   }
 
@@ -143,42 +143,44 @@ public struct Connection: Hashable, Sendable {
     throws(AloftError)
   {
     let adapter = HandlerAdapter(handler, settings: try options.validated())
-    unsafe loop?._withUnsafeGuaranteedRef { $0.setHandler(id, adapter) }
+    unsafe loop?._withUnsafeGuaranteedRef { $0.connections.setHandler(id, adapter) }
   }
 
   /// A word of the application's, stored with the connection; 0 at first.
   public var context: UInt {
-    get { unsafe loop?._withUnsafeGuaranteedRef { $0.context(id) } ?? 0 }
+    get { unsafe loop?._withUnsafeGuaranteedRef { $0.connections.context(id) } ?? 0 }
     nonmutating set {
-      unsafe loop?._withUnsafeGuaranteedRef { $0.setContext(id, newValue) }
+      unsafe loop?._withUnsafeGuaranteedRef { $0.connections.setContext(id, newValue) }
     }
   }
 
   /// Whether it is open in both directions, as far as this side knows.
   public var isOpen: Bool {
-    unsafe loop?._withUnsafeGuaranteedRef { $0.isOpen(id) } ?? false
+    unsafe loop?._withUnsafeGuaranteedRef { $0.connections.isOpen(id) } ?? false
   }
 
   /// Bytes that were accepted for writing and not yet taken by the system.
   public var queuedBytes: Int {
-    unsafe loop?._withUnsafeGuaranteedRef { $0.queuedBytes(id) } ?? 0
+    unsafe loop?._withUnsafeGuaranteedRef { $0.writer.queuedBytes(id) } ?? 0
   }
 
   /// Whether the peer's silence means nothing at present: reading is paused, input waits to be
   /// read, or the peer has yet to take what was sent. A keep-alive should wait on while it is true.
   public var isHeldUp: Bool {
-    unsafe loop?._withUnsafeGuaranteedRef { $0.isHeldUp(id) } ?? false
+    unsafe loop?._withUnsafeGuaranteedRef { $0.timeouts.isHeldUp(id) } ?? false
   }
 
   /// Has all later writes answer `closed`, whoever makes them.
-  package func seal() { unsafe loop?._withUnsafeGuaranteedRef { $0.seal(id) } }
+  package func seal() { unsafe loop?._withUnsafeGuaranteedRef { $0.writer.seal(id) } }
 
   /// Lets the loop reset it first when `connectionsMax` is reached.
-  package func mayGiveWay() { unsafe loop?._withUnsafeGuaranteedRef { $0.mayGiveWay(id) } }
+  package func mayGiveWay() {
+    unsafe loop?._withUnsafeGuaranteedRef { $0.eviction.addCandidate(id) }
+  }
 
   /// This side's address; nil once the connection has ended.
   public var localAddress: SocketAddress? {
-    unsafe loop?._withUnsafeGuaranteedRef { $0.name(of: id, peer: false) }
+    unsafe loop?._withUnsafeGuaranteedRef { $0.connections.address(of: id, peer: false) }
   }
 
   /// The peer's address; nil once the connection has ended. On other threads than its loop's it is
@@ -188,7 +190,7 @@ public struct Connection: Hashable, Sendable {
     guard case .here(let loop) = LoopTable.whereabouts(of: id) else {
       return ConnectionPeer.find(self)?.address
     }
-    return loop.name(of: id, peer: true)
+    return loop.connections.address(of: id, peer: true)
   }
 
   /// Unretained: on the loop's own thread it can't go away during a call.

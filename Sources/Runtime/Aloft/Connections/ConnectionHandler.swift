@@ -57,7 +57,7 @@ extension ConnectionHandler {
 extension Connection {
   /// Its present handler, if it is of that type. On its event loop.
   package func handler<Handler: ConnectionHandler>(_ type: Handler.Type) -> Handler? {
-    let present = AloftEngine.EventLoop.owner(of: id)?.handler(of: id)
+    let present = AloftEngine.EventLoop.owner(of: id)?.connections.handler(of: id)
     return (present as? HandlerAdapter<Handler>)?.handler
   }
 }

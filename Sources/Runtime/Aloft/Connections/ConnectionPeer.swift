@@ -27,9 +27,9 @@ public final class ConnectionPeer: Sendable {
   package init(_ connection: Connection) {
     id = connection.id
     let loop: AloftEngine.EventLoop? = AloftEngine.EventLoop.owner(of: id)
-    address = loop?.name(of: id, peer: true)
-    security = (loop?.secureChannel(of: id) as? any DescribedSecurity)?.details
-    guard loop?.isOpen(id) == true else { return }
+    address = loop?.connections.address(of: id, peer: true)
+    security = (loop?.records.channel(of: id) as? any DescribedSecurity)?.details
+    guard loop?.connections.isOpen(id) == true else { return }
     Self.tables[id.loop].withLock { $0[id.slot] = self }
   }
 

@@ -120,7 +120,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   private func limitBacklog() {
     if backlog.byteCount >= Int(settings.highWater), !isPaused {
       isPaused = true
-      if let id { AloftEngine.EventLoop.owner(of: id)?.pauseReading(id) }
+      if let id { AloftEngine.EventLoop.owner(of: id)?.reader.pause(id) }
       if isBroken { cancelTaskUnlessItReads() }
     }
   }
@@ -143,12 +143,12 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   /// What has arrived is still handed out and can be answered; the scope closes when it ends.
   override func draining(_ id: ConnectionID) {
     isDraining.store(true, ordering: .relaxed)
-    AloftEngine.EventLoop.owner(of: id)?.pauseReading(id)
+    AloftEngine.EventLoop.owner(of: id)?.reader.pause(id)
     finish(.shutdown)
   }
 
   override func closed(_ id: ConnectionID, _ reason: CloseReason) {
-    let problem = AloftEngine.EventLoop.current?.securityProblem(of: id)
+    let problem = AloftEngine.EventLoop.current?.records.channel(of: id)?.problem
     failure = failure ?? reason.error(settings, problem)
     finish(reason == .peer ? nil : .closed)
     endDelay()
@@ -226,7 +226,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     let isOwnTask: Bool = otherWriters.ownTask == CurrentTask.address
     let mustLookAgain: Bool? = try? await loop.reply { [self] (reply: Reply<Bool>) in
       endDelay()
-      guard isShutdown(error), let id, loop.core.isOpen(id) else {
+      guard isShutdown(error), let id, loop.core.connections.isOpen(id) else {
         return reply.complete(.success(false))
       }
       if isOwnTask { InterruptedTasks.add(otherWriters.ownTask, serving: Connection(id)) }
@@ -317,7 +317,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     {
       isPaused = false
       resumptions &+= 1
-      AloftEngine.EventLoop.owner(of: id)?.resumeReading(id)
+      AloftEngine.EventLoop.owner(of: id)?.reader.resume(id)
     }
   }
 
@@ -405,8 +405,10 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     var bytes = bytes
     if case .lines = settings.framing, bytes.last != 0x0A { bytes.append(0x0A) }
     return unsafe bytes.withUnsafeBytes { buffer in
-      if case .lengthPrefixed = settings.framing { return unsafe loop.writeFrame(id, buffer) }
-      return unsafe loop.write(id, buffer)
+      if case .lengthPrefixed = settings.framing {
+        return unsafe loop.writer.writeFrame(id, buffer)
+      }
+      return unsafe loop.writer.write(id, buffer)
     }
   }
 

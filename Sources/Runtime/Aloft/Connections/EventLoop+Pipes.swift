@@ -11,6 +11,6 @@ extension EventLoop {
     settings.highWater = .max
     settings.stallTimeout = 0
     let adapter = HandlerAdapter(handler, settings: settings)
-    return core.adopt(pipe: descriptor, adapter).map { Connection($0) }
+    return core.connections.adopt(pipe: descriptor, adapter).map { Connection($0) }
   }
 }

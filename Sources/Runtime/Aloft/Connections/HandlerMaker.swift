@@ -40,7 +40,7 @@ final class HandlerMaker: AloftEngine.ConnectionHandler, @unchecked Sendable {
   override func opened(_ id: ConnectionID) {
     guard let loop = AloftEngine.EventLoop.owner(of: id) else { return }
     let handler = make(id, loop)
-    loop.setHandler(id, handler)
+    loop.connections.setHandler(id, handler)
     // It has missed this.
     handler.opened(id)
   }

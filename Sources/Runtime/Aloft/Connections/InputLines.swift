@@ -73,7 +73,7 @@ final class InputLines: LoopStream, @unchecked Sendable {
   private func take() throws(AloftError) -> String? {
     try checkLength(0)
     while let bytes = unsafe stream.peek() {
-      var end: Int? = unsafe AloftEngine.EventLoop.lineFeed(in: bytes)
+      var end: Int? = unsafe FrameDecoder.lineFeed(in: bytes)
       if case .lines = stream.settings.framing { end = bytes.count }
       let part = unsafe UnsafeRawBufferPointer(rebasing: bytes[..<(end ?? bytes.count)])
       let hasReturn: Bool = unsafe (part.last ?? begun.last) == UInt8(ascii: "\r")

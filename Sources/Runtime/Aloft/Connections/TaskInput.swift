@@ -24,7 +24,7 @@ extension TaskInput {
   package func cancelTaskUnlessItReads() {
     guard hasTaskToCancel, graceTimer == nil else { return }
     let before: Int = readingMark
-    let timer: TimerID? = AloftEngine.EventLoop.current?.startTimer(afterMilliseconds: graceMs) {
+    let timer: TimerID? = AloftEngine.EventLoop.current?.timers.start(afterMilliseconds: graceMs) {
       [self] in
       graceTimer = nil
       if readingMark == before, !isAwaited { cancelTask() } else { cancelTaskUnlessItReads() }

@@ -30,7 +30,7 @@ public struct Mailbox: Hashable, Sendable {
 
   /// Whether it accepts messages at this moment. For a mailbox of another node that is whether
   /// the link to that node does.
-  public var isOpen: Bool { AloftEngine.EventLoop.isReachable(id) }
+  public var isOpen: Bool { MailboxAdmission.isReachable(id) }
 
   /// Sends a message. One that isn't accepted is released. A mailbox of another node answers
   /// `closed` to a message of more than 64 MiB.
@@ -39,7 +39,7 @@ public struct Mailbox: Hashable, Sendable {
   public func send(
     _ message: consuming Message, priority: MessagePriority = .normal
   ) -> SendResult {
-    id.send(adopting: message.take(), priority: priority.rawValue)
+    MessageRouter.send(message, to: id, priority: priority.rawValue)
   }
 
   /// Sends a message and sets the variable to nil. A message that isn't accepted stays there.
@@ -48,7 +48,7 @@ public struct Mailbox: Hashable, Sendable {
     offering message: inout Message?, priority: MessagePriority = .normal
   ) -> SendResult {
     guard let block = message.take()?.take() else { return .accepted }
-    let result = AloftEngine.EventLoop.send(block, to: id, priority: priority.rawValue)
+    let result = MessageRouter.send(block, to: id, priority: priority.rawValue)
     if result != .accepted { message = Message(adopting: block) }
     return result
   }
@@ -82,7 +82,7 @@ public struct Mailbox: Hashable, Sendable {
   public func whenRoom(
     within limit: Duration = .seconds(30), _ body: @escaping @Sendable (SendResult) -> Void
   ) {
-    AloftEngine.EventLoop.awaitRoom(
+    WaitingSenders.awaitCapacity(
       in: id, withinMilliseconds: UInt64(max(0, limit.milliseconds))
     ) { outcome in
       switch outcome {
@@ -119,7 +119,7 @@ public struct Mailbox: Hashable, Sendable {
   /// Returns nil if the send has to wait, and otherwise whether the task should pass.
   @usableFromInline
   func sendIfRoom(_ block: MessageBlock, _ priority: MessagePriority) -> Bool? {
-    LoopTable.sendFromTask(block, to: id, priority: priority.rawValue)
+    MessageRouter.sendFromTask(block, to: id, priority: priority.rawValue)
   }
 
   /// The time limit doesn't depend on the mailbox's loop, which may be blocked.
@@ -142,7 +142,7 @@ public struct Mailbox: Hashable, Sendable {
       await waitForBacklog(within: limit)
     }
     let outcome = await Promise.value(ended: .closed) { outcome in
-      AloftEngine.EventLoop.send(
+      WaitingSenders.send(
         Message(adopting: block), to: id, priority: priority.rawValue, withinMilliseconds: wait
       ) { outcome.complete($0) }
     }
@@ -162,7 +162,7 @@ public struct Mailbox: Hashable, Sendable {
   public func close(drain: Bool = true) {
     let id = id
     AloftEngine.EventLoop.withMailboxLoop(id) { loop in
-      if drain { loop.closeMailbox(id, drain: true) } else { loop.discardMailbox(id) }
+      if drain { loop.mailboxes.close(id, drain: true) } else { loop.mailboxes.discard(id) }
     }
   }
 
@@ -170,7 +170,7 @@ public struct Mailbox: Hashable, Sendable {
   public func statistics() async -> MailboxStatistics? {
     let id = id
     return await Promise.value(ended: nil) { answer in
-      AloftEngine.EventLoop.withMailboxLoop(id) { answer.complete($0.mailboxStatistics(id)) }
+      AloftEngine.EventLoop.withMailboxLoop(id) { answer.complete($0.mailboxes.statistics(id)) }
     }
   }
 
@@ -180,7 +180,7 @@ public struct Mailbox: Hashable, Sendable {
       if isOpen { LoopCheck.warn("Mailbox.context", result: "is 0") }
       return 0
     }
-    return unsafe loop._withUnsafeGuaranteedRef { $0.mailboxContext(id) }
+    return unsafe loop._withUnsafeGuaranteedRef { $0.mailboxes.context(id) }
   }
 
   /// Pauses the connection's reads while the mailbox is above its high-water mark. A mailbox may
@@ -188,13 +188,13 @@ public struct Mailbox: Hashable, Sendable {
   /// above its mark.
   public func attach(_ connection: Connection) {
     let id = id
-    AloftEngine.EventLoop.withMailboxLoop(id) { $0.attachFeeder(connection.id, to: id) }
+    AloftEngine.EventLoop.withMailboxLoop(id) { $0.feeders.attach(connection.id, to: id) }
   }
 
   /// Ends the effect of `attach`. Reads resume if no other mailbox pauses them.
   public func detach(_ connection: Connection) {
     let id = id
-    AloftEngine.EventLoop.withMailboxLoop(id) { $0.detachFeeder(connection.id, from: id) }
+    AloftEngine.EventLoop.withMailboxLoop(id) { $0.feeders.detach(connection.id, from: id) }
   }
 }
 
@@ -211,9 +211,9 @@ extension EventLoop {
     if !isCurrent { LoopCheck.trap("EventLoop.openMailbox") }
     let key = ObjectIdentifier(handler)
     // One handler serves many mailboxes: what stands between it and the engine is made once.
-    let made = core.handlerMade(of: key) ?? MailboxAdapter(handler)
+    let made = core.mailboxes.adapter(for: key) ?? MailboxAdapter(handler)
     let mailbox = try openMailbox(options.validated(), made, context: context)
-    core.noteHandler(made, madeOf: key)
+    core.mailboxes.saveAdapter(made, for: key)
     return mailbox
   }
 
@@ -238,7 +238,7 @@ extension EventLoop {
   func openMailbox(
     _ limits: MailboxLimits, _ handler: AloftEngine.MailboxHandler, context: UInt64
   ) throws(AloftError) -> Mailbox {
-    Mailbox(try core.openMailbox(limits, handler: handler, context: context))
+    Mailbox(try core.mailboxes.open(limits, handler: handler, context: context))
   }
 }
 

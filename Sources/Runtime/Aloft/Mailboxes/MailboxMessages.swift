@@ -28,7 +28,7 @@ public final class AsyncMailbox: Sendable {
 
   deinit {
     let id: MailboxID = mailbox.id
-    AloftEngine.EventLoop.withMailboxLoop(id) { $0.abandonMailbox(id, because: .released) }
+    AloftEngine.EventLoop.withMailboxLoop(id) { $0.mailboxes.abandon(id, because: .released) }
   }
 
   /// Waits for the next message. Returns nil when the mailbox is closed and empty, or the task is
@@ -53,7 +53,7 @@ public final class AsyncMailbox: Sendable {
   func takeInTurn(_ mustPass: inout Bool) -> MessageBlock? {
     stream.readingTask.store(CurrentTask.address, ordering: .relaxed)
     guard eventLoop.isCurrent, !CurrentTask.isCancelled else { return nil }
-    mustPass = eventLoop.core.isTimeToPass(after: 1_024)
+    mustPass = eventLoop.core.scheduler.isTimeToYield(after: 1_024)
     return mustPass ? nil : stream.take()
   }
 
@@ -119,19 +119,19 @@ final class MailboxStream: AloftEngine.MailboxHandler, LoopStream, @unchecked Se
 
   func begin(_ id: MailboxID) {
     self.id = id
-    AloftEngine.EventLoop.current?.suspendMailbox(id)
+    AloftEngine.EventLoop.current?.mailboxes.suspend(id)
   }
 
   /// Takes a message that has arrived already.
   func take() -> MessageBlock? {
     guard let id, let loop = AloftEngine.EventLoop.current else { return nil }
-    let block: MessageBlock? = loop.takeMessage(id)
+    let block: MessageBlock? = loop.delivery.take(from: id)
     isInHand = block != nil
     return block
   }
 
   func withdrawReader() -> StreamReader<MessageBlock>? {
-    if let id { AloftEngine.EventLoop.current?.suspendMailbox(id) }
+    if let id { AloftEngine.EventLoop.current?.mailboxes.suspend(id) }
     return reader.take()
   }
 
@@ -145,7 +145,7 @@ final class MailboxStream: AloftEngine.MailboxHandler, LoopStream, @unchecked Se
       reply.complete(.success(block))
     } else if let id, !hasEnded {
       reader = reply
-      AloftEngine.EventLoop.current?.resumeMailbox(id)
+      AloftEngine.EventLoop.current?.mailboxes.resume(id)
     } else {
       reply.complete(.success(nil))
     }
@@ -156,7 +156,7 @@ final class MailboxStream: AloftEngine.MailboxHandler, LoopStream, @unchecked Se
     self.reader = nil
     isInHand = true
     reader.complete(.success(message.take()))
-    AloftEngine.EventLoop.current?.suspendMailbox(batch.mailbox)
+    AloftEngine.EventLoop.current?.mailboxes.suspend(batch.mailbox)
   }
 
   override func closed(_ mailbox: MailboxID, _ reason: MailboxCloseReason) {

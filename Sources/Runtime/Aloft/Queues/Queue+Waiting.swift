@@ -91,7 +91,9 @@ extension Queue {
   }
 
   private static func loopToPass() -> EventLoop? {
-    guard let loop = EventLoop.current, loop.core.isTimeToPass(after: 1_024) else { return nil }
+    guard let loop = EventLoop.current, loop.core.scheduler.isTimeToYield(after: 1_024) else {
+      return nil
+    }
     return loop
   }
 

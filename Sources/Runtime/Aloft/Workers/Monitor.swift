@@ -38,7 +38,7 @@ extension Runtime {
   public func monitor(
     _ mailbox: Mailbox, _ action: @escaping @Sendable (EndReason) -> Void
   ) -> Monitor {
-    Monitor(action) { AloftEngine.EventLoop.monitor(mailbox.id, $0) }
+    Monitor(action) { EndWatch.monitor(mailbox.id, $0) }
   }
 
   /// Calls `action` once when the connection ends, or at once when it has ended already.
@@ -46,7 +46,7 @@ extension Runtime {
   public func monitor(
     _ connection: Connection, _ action: @escaping @Sendable (EndReason) -> Void
   ) -> Monitor {
-    Monitor(action) { AloftEngine.EventLoop.monitor(connection.id, $0) }
+    Monitor(action) { EndWatch.monitor(connection.id, $0) }
   }
 
   /// Links two mailboxes: the end of one ends the other. A failure of a worker's handler counts as

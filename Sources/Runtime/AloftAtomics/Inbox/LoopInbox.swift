@@ -36,6 +36,11 @@ public struct LoopInbox: ~Copyable, Sendable {
     self.owner = owner
   }
 
+  /// The loops that may have messages on their way to the owner.
+  package var senders: SenderSetCore<HardwareMemory> {
+    SenderSetCore(memory: core.memory.advanced(by: LoopInboxCore<HardwareMemory>.senderWords))
+  }
+
   /// The lane of loop `index`: the owner has none.
   @inlinable @inline(__always)
   func lane(of index: Int) -> Int {

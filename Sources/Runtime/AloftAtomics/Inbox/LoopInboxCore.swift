@@ -15,6 +15,8 @@ public struct LoopInboxCore<Memory: AtomicMemory> {
 
   /// The sleep flag's line.
   @usableFromInline static var flagWords: Int { 0 }
+  /// The set of senders is rarely written, so it shares the flag's line.
+  @usableFromInline static var senderWords: Int { 8 }
   /// The owner's line: where the next drain begins.
   @usableFromInline static var cursor: Int { 16 }
   @usableFromInline static var foreignWords: Int { 32 }

@@ -40,7 +40,7 @@ final class CallbackHandler: ConnectionHandler, @unchecked Sendable {
     if let callback = unsafe app.functions.on_end {
       return unsafe callback(handle(id), app.context)
     }
-    EventLoop.owner(of: id)?.close(id)
+    EventLoop.owner(of: id)?.connections.close(id)
   }
 
   override func writable(_ id: ConnectionID) {
@@ -56,7 +56,7 @@ final class CallbackHandler: ConnectionHandler, @unchecked Sendable {
 
   override func closed(_ id: ConnectionID, _ reason: CloseReason) {
     let codes = reason.codes
-    if codes.error != 0, let problem = EventLoop.owner(of: id)?.securityProblem(of: id) {
+    if codes.error != 0, let problem = EventLoop.owner(of: id)?.records.channel(of: id)?.problem {
       LastError.set(problem)
     } else if codes.error == ALOFT_ENOBUFS || codes.error == ALOFT_EOVERFLOW
       || codes.error == ALOFT_EBADMSG

@@ -19,7 +19,7 @@ public func aloft_connect(
     let id =
       remote.isName
       ? try connect(to: remote, from: from, handler, on: loop)
-      : try loop.connect(to: remote, from: from, handler: handler).rawValue
+      : try loop.connections.connect(to: remote, from: from, handler: handler).rawValue
     unsafe connection?.pointee = aloft_connection(id: id)
   }
 }
@@ -51,7 +51,7 @@ public func aloft_write(
 ) -> Int32 {
   returning {
     let bytes = unsafe try readBytes(data, length)
-    return unsafe LoopTable.write(ConnectionID(rawValue: connection.id), bytes).code
+    return unsafe ConnectionWriter.write(ConnectionID(rawValue: connection.id), bytes).code
   }
 }
 
@@ -61,7 +61,7 @@ public func aloft_write_frame(
 ) -> Int32 {
   returning {
     let bytes = unsafe try readBytes(data, length)
-    return unsafe LoopTable.writeFrame(ConnectionID(rawValue: connection.id), bytes).code
+    return unsafe ConnectionWriter.writeFrame(ConnectionID(rawValue: connection.id), bytes).code
   }
 }
 
@@ -71,11 +71,12 @@ public func aloft_post(
   _ context: UnsafeMutableRawPointer!
 ) -> Int32 {
   returning {
-    let block = unsafe EventLoop.newMessage(copying: try readBytes(data, length))
+    let block = unsafe MessageMemory.newMessage(copying: try readBytes(data, length))
     let promise = unsafe StatusPromise(done, context)
     var told: (@Sendable (WriteResult) -> Void)?
     if unsafe done != nil { told = { promise.complete($0.code) } }
-    let result = EventLoop.post(block, to: ConnectionID(rawValue: connection.id), told)
+    let result = PostedCall.send(
+      .post(block), to: ConnectionID(rawValue: connection.id), done: told)
     if result != .accepted {
       MessageBlock.release(block)
       promise.withdraw()
@@ -105,7 +106,7 @@ package func onLoop<Code: FixedWidthInteger>(
   returning(in: function) {
     let id = ConnectionID(rawValue: connection.id)
     switch LoopTable.whereabouts(of: id) {
-    case .here(let loop): return loop.exists(id) ? try body(loop, id) : ALOFT_ECLOSED
+    case .here(let loop): return loop.connections.exists(id) ? try body(loop, id) : ALOFT_ECLOSED
     case .elsewhere:
       throw AloftError.otherLoop("connection", isLogged: !isQuery && LoopTable.isOfRunningLoop(id))
     case .nowhere: return ALOFT_ECLOSED
@@ -117,7 +118,7 @@ package func onLoop<Code: FixedWidthInteger>(
 /// possible; unless told otherwise, it is while the connection is open or connects.
 private func change(
   _ connection: aloft_connection, _ control: ConnectionControl,
-  if isPossible: (EventLoop, ConnectionID) -> Bool = { $0.isOpenOrConnecting($1) }
+  if isPossible: (EventLoop, ConnectionID) -> Bool = { $0.connections.isOpenOrConnecting($1) }
 ) -> Int32 {
   let id = ConnectionID(rawValue: connection.id)
   if case .here(let loop) = LoopTable.whereabouts(of: id), !isPossible(loop, id) {
@@ -128,7 +129,7 @@ private func change(
 
 @c @implementation
 public func aloft_finish_writing(_ connection: aloft_connection) -> Int32 {
-  change(connection, .finishWriting, if: { $0.isOpen($1) })
+  change(connection, .finishWriting, if: { $0.connections.isOpen($1) })
 }
 
 @c @implementation
@@ -137,7 +138,7 @@ public func aloft_close(_ connection: aloft_connection) -> Int32 { change(connec
 @c @implementation
 public func aloft_reset(_ connection: aloft_connection) -> Int32 {
   // Also one that is closing: what it still has to send is given up.
-  change(connection, .reset, if: { $0.isAlive($1) })
+  change(connection, .reset, if: { $0.connections.isAlive($1) })
 }
 
 @c @implementation
@@ -152,13 +153,13 @@ public func aloft_resume_reading(_ connection: aloft_connection) -> Int32 {
 
 @c @implementation
 public func aloft_is_open(_ connection: aloft_connection) -> Int32 {
-  let code: Int32 = onLoop(of: connection, isQuery: true) { $0.isOpen($1) ? 1 : 0 }
+  let code: Int32 = onLoop(of: connection, isQuery: true) { $0.connections.isOpen($1) ? 1 : 0 }
   return code == ALOFT_ECLOSED ? 0 : code
 }
 
 @c @implementation
 public func aloft_queued_bytes(_ connection: aloft_connection) -> Int64 {
-  onLoop(of: connection, isQuery: true) { $0.queuedBytes($1) }
+  onLoop(of: connection, isQuery: true) { $0.writer.queuedBytes($1) }
 }
 
 @c @implementation
@@ -167,7 +168,7 @@ public func aloft_set_user_data(
 ) -> Int32 {
   let word = UInt(bitPattern: user_data)
   return onLoop(of: connection) { loop, id in
-    loop.setContext(id, word)
+    loop.connections.setContext(id, word)
     return ALOFT_OK
   }
 }
@@ -197,7 +198,7 @@ private func address(
   of connection: aloft_connection, peer: Bool, _ text: UnsafeMutablePointer<CChar>?, _ size: Int
 ) -> Int32 {
   onLoop(of: connection, isQuery: true) { loop, id in
-    guard let name = loop.name(of: id, peer: peer) else { return ALOFT_ECLOSED }
+    guard let name = loop.connections.address(of: id, peer: peer) else { return ALOFT_ECLOSED }
     unsafe try copy(name.description, to: text, size)
     return ALOFT_OK
   }

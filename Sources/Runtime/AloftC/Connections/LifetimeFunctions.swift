@@ -25,12 +25,12 @@ private func post(_ control: ConnectionControl, to connection: aloft_connection)
 
 @c @implementation
 public func aloft_is_reading_paused(_ connection: aloft_connection) -> Int32 {
-  onLoop(of: connection, isQuery: true) { $0.isReadingPaused($1) ? 1 : 0 }
+  onLoop(of: connection, isQuery: true) { $0.reader.isPaused($1) ? 1 : 0 }
 }
 
 @c @implementation
 public func aloft_is_held_up(_ connection: aloft_connection) -> Int32 {
-  onLoop(of: connection, isQuery: true) { $0.isHeldUp($1) ? 1 : 0 }
+  onLoop(of: connection, isQuery: true) { $0.timeouts.isHeldUp($1) ? 1 : 0 }
 }
 
 @c @implementation

@@ -94,7 +94,7 @@ private func withCopy(
   _ data: UnsafeRawPointer?, _ length: Int, _ body: (MessageBlock) throws -> Void
 ) -> Int32 {
   completing {
-    let block: MessageBlock = unsafe EventLoop.newMessage(copying: try readBytes(data, length))
+    let block: MessageBlock = unsafe MessageMemory.newMessage(copying: try readBytes(data, length))
     do {
       try body(block)
     } catch {

@@ -16,7 +16,7 @@ public func aloft_mailbox_open(
     let limits = unsafe try readMailboxOptions(options).validated()
     let handler = unsafe try CallbackMailbox(callbacks, context)
     guard let mailbox = unsafe mailbox else { throw AloftError.null("mailbox") }
-    let opened = try target.done { try $0.openMailbox(limits, handler: handler) }
+    let opened = try target.done { try $0.mailboxes.open(limits, handler: handler) }
     unsafe mailbox.pointee = aloft_mailbox(id: opened.rawValue)
   }
 }
@@ -30,7 +30,7 @@ public func aloft_mailbox_send(
   returning {
     let (block, rank) = (unsafe try MessageBlock.of(message), try readPriority(priority))
     let id = MailboxID(rawValue: mailbox.id)
-    return EventLoop.send(block, to: id, priority: rank).code(of: block.byteCount, to: id)
+    return MessageRouter.send(block, to: id, priority: rank).code(of: block.byteCount, to: id)
   }
 }
 
@@ -58,7 +58,8 @@ public func aloft_mailbox_send_within(
     // The caller goes on at once, and its next send must not overtake this one. So a congested
     // mailbox gets the message now, and only the callback waits.
     let mustWait: Bool = unsafe done != nil && BacklogLimit.mustWait(toSend: block, to: id)
-    EventLoop.send(Message(adopting: block), to: id, priority: rank, withinMilliseconds: limit) {
+    WaitingSenders.send(Message(adopting: block), to: id, priority: rank, withinMilliseconds: limit)
+    {
       outcome in
       guard mustWait, outcome == .accepted else { return promise.complete(outcome.code) }
       BacklogLimit.wait(for: id, withinMilliseconds: limit) { promise.complete(outcome.code) }
@@ -74,7 +75,7 @@ public func aloft_mailbox_when_room(
   completing {
     guard unsafe task != nil else { throw AloftError.null("task") }
     let promise = unsafe StatusPromise(task, context)
-    EventLoop.awaitRoom(
+    WaitingSenders.awaitCapacity(
       in: MailboxID(rawValue: mailbox.id), withinMilliseconds: UInt64(timeout_ms)
     ) { promise.complete($0.code) }
   }
@@ -114,17 +115,17 @@ extension SendResult {
 @c @implementation
 public func aloft_mailbox_close(_ mailbox: aloft_mailbox, _ drain: Int32) -> Int32 {
   let id = MailboxID(rawValue: mailbox.id)
-  guard EventLoop.isOpen(id) else { return Int32(ALOFT_ECLOSED) }
+  guard MailboxAdmission.isOpen(id) else { return Int32(ALOFT_ECLOSED) }
   EventLoop.withMailboxLoop(id) { loop in
-    guard drain == 0 else { return loop.closeMailbox(id, drain: true) }
-    loop.abandonMailbox(id, because: .closed)
+    guard drain == 0 else { return loop.mailboxes.close(id, drain: true) }
+    loop.mailboxes.abandon(id, because: .closed)
   }
   return Int32(ALOFT_OK)
 }
 
 @c @implementation
 public func aloft_mailbox_is_open(_ mailbox: aloft_mailbox) -> Int32 {
-  EventLoop.isReachable(MailboxID(rawValue: mailbox.id)) ? 1 : 0
+  MailboxAdmission.isReachable(MailboxID(rawValue: mailbox.id)) ? 1 : 0
 }
 
 @c @implementation
@@ -142,10 +143,10 @@ private func onLoop(
   returning(in: function) {
     let id = MailboxID(rawValue: mailbox.id)
     guard let loop = EventLoop.current, loop.number == id.loop else {
-      if EventLoop.isOpen(id) { throw AloftError.otherLoop("mailbox", isLogged: !isQuery) }
+      if MailboxAdmission.isOpen(id) { throw AloftError.otherLoop("mailbox", isLogged: !isQuery) }
       return ALOFT_ECLOSED
     }
-    guard loop.mailboxStatistics(id) != nil else { return ALOFT_ECLOSED }
+    guard loop.mailboxes.statistics(id) != nil else { return ALOFT_ECLOSED }
     try body(loop, id)
     return ALOFT_OK
   }
@@ -153,12 +154,12 @@ private func onLoop(
 
 @c @implementation
 public func aloft_mailbox_suspend(_ mailbox: aloft_mailbox) -> Int32 {
-  onLoop(of: mailbox) { $0.suspendMailbox($1) }
+  onLoop(of: mailbox) { $0.mailboxes.suspend($1) }
 }
 
 @c @implementation
 public func aloft_mailbox_resume(_ mailbox: aloft_mailbox) -> Int32 {
-  onLoop(of: mailbox) { $0.resumeMailbox($1) }
+  onLoop(of: mailbox) { $0.mailboxes.resume($1) }
 }
 
 @c @implementation
@@ -166,15 +167,15 @@ public func aloft_mailbox_set_user_data(
   _ mailbox: aloft_mailbox, _ user_data: UnsafeMutableRawPointer!
 ) -> Int32 {
   let word = UInt64(UInt(bitPattern: user_data))
-  return onLoop(of: mailbox) { $0.setMailboxContext($1, word) }
+  return onLoop(of: mailbox) { $0.mailboxes.setContext($1, word) }
 }
 
 @c @implementation
 public func aloft_mailbox_user_data(_ mailbox: aloft_mailbox) -> UnsafeMutableRawPointer! {
   let id = MailboxID(rawValue: mailbox.id)
   let word = unsafe EventLoop.unretainedOwner(of: id)?
-    ._withUnsafeGuaranteedRef { $0.mailboxContext(id) }
-  if word == nil, EventLoop.isOpen(id) {
+    ._withUnsafeGuaranteedRef { $0.mailboxes.context(id) }
+  if word == nil, MailboxAdmission.isOpen(id) {
     _ = AloftError.otherLoop("mailbox", isLogged: false).report()
   }
   return unsafe UnsafeMutableRawPointer(bitPattern: UInt(word ?? 0))
@@ -184,14 +185,14 @@ public func aloft_mailbox_user_data(_ mailbox: aloft_mailbox) -> UnsafeMutableRa
 public func aloft_mailbox_attach(
   _ mailbox: aloft_mailbox, _ connection: aloft_connection
 ) -> Int32 {
-  onLoop(of: mailbox) { $0.attachFeeder(ConnectionID(rawValue: connection.id), to: $1) }
+  onLoop(of: mailbox) { $0.feeders.attach(ConnectionID(rawValue: connection.id), to: $1) }
 }
 
 @c @implementation
 public func aloft_mailbox_detach(
   _ mailbox: aloft_mailbox, _ connection: aloft_connection
 ) -> Int32 {
-  onLoop(of: mailbox) { $0.detachFeeder(ConnectionID(rawValue: connection.id), from: $1) }
+  onLoop(of: mailbox) { $0.feeders.detach(ConnectionID(rawValue: connection.id), from: $1) }
 }
 
 @c @implementation
@@ -199,7 +200,7 @@ public func aloft_mailbox_statistics_get(
   _ mailbox: aloft_mailbox, _ statistics: UnsafeMutablePointer<aloft_mailbox_statistics>!
 ) -> Int32 {
   onLoop(of: mailbox, isQuery: true) { loop, id in
-    guard let counts = loop.mailboxStatistics(id) else { return }
+    guard let counts = loop.mailboxes.statistics(id) else { return }
     unsafe try write(aloft_mailbox_statistics(counts), to: statistics)
   }
 }

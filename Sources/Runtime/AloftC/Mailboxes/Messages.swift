@@ -27,9 +27,9 @@ extension MessageBlock {
   static func made(_ data: UnsafeRawPointer?, _ length: Int) throws(AloftError) -> MessageBlock {
     guard unsafe data != nil else {
       try checkLength(length, bytesMax)
-      return EventLoop.newMessage(count: length)
+      return MessageMemory.newMessage(count: length)
     }
-    return unsafe EventLoop.newMessage(copying: try readBytes(data, length))
+    return unsafe MessageMemory.newMessage(copying: try readBytes(data, length))
   }
 }
 
@@ -94,7 +94,7 @@ public func aloft_message_take(
     guard let loop = EventLoop.current else {
       throw AloftError(ALOFT_EWRONGTHREAD, "the calling thread is no event loop")
     }
-    unsafe message.pointee = unsafe loop.takeReceived(try readBytes(data, length)).pointer
+    unsafe message.pointee = unsafe loop.arena.take(try readBytes(data, length)).pointer
   }
 }
 
@@ -104,7 +104,7 @@ public func aloft_write_message(
 ) -> Int32 {
   returning {
     let block = unsafe try MessageBlock.of(message)
-    return EventLoop.write(ConnectionID(rawValue: connection.id), adopting: block).code
+    return ConnectionWriter.write(ConnectionID(rawValue: connection.id), adopting: block).code
   }
 }
 
@@ -114,7 +114,7 @@ public func aloft_write_message_frame(
 ) -> Int32 {
   returning {
     let block = unsafe try MessageBlock.of(message)
-    return EventLoop.writeFrame(ConnectionID(rawValue: connection.id), adopting: block).code
+    return ConnectionWriter.writeFrame(ConnectionID(rawValue: connection.id), adopting: block).code
   }
 }
 

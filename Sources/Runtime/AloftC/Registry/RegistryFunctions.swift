@@ -119,7 +119,7 @@ public func aloft_registry_send(
     let (block, rank) = (unsafe try MessageBlock.of(message), try readPriority(priority))
     let target = unsafe try RuntimeHandle.find(key, in: runtime)
     if let target, target.isMailbox {
-      return EventLoop.send(block, to: MailboxID(rawValue: target.word), priority: rank).code
+      return MessageRouter.send(block, to: MailboxID(rawValue: target.word), priority: rank).code
     }
     return unsafe runtime.takeUnretainedValue().names.send(block, toAny: target, priority: rank)
       .code

@@ -91,7 +91,7 @@ public func aloft_monitor_start(
     guard let monitor = unsafe monitor else { throw AloftError.null("monitor") }
     let watch = EndWatch { unsafe call.function(mailbox, $0.code, call.context) }
     unsafe monitor.pointee = watch.handOut()
-    EventLoop.monitor(MailboxID(rawValue: mailbox.id), watch)
+    EndWatch.monitor(MailboxID(rawValue: mailbox.id), watch)
   }
 }
 

@@ -46,7 +46,7 @@ package final class CallRequest: Sendable {
     guard id.node == 0 || RemoteGateways.mailbox(for: id.node) != nil else {
       throw AloftError(.notCallable, "the mailbox is on node \(id.node), to which there is no link")
     }
-    guard EventLoop.isReachable(id), let home = callingLoop ?? loop(of: id) else {
+    guard MailboxAdmission.isReachable(id), let home = callingLoop ?? loop(of: id) else {
       throw .mailboxEnded
     }
     call.start(on: home, key: nil, caller)
@@ -84,7 +84,7 @@ package final class CallRequest: Sendable {
     guard !call.isOver else { return false }
     call.isSent(to: id)
     let envelope: MessageBlock = .envelope(of: payload, attaching: ticket)
-    let isAccepted: Bool = EventLoop.sendIfRoom(envelope, to: id, priority: priority)
+    let isAccepted: Bool = MessageRouter.trySend(envelope, to: id, priority: priority) == .accepted
     MessageBlock.release(isAccepted ? payload : envelope)
     if isAccepted { call.isAccepted(by: id) }
     return isAccepted
@@ -101,7 +101,7 @@ package final class CallRequest: Sendable {
         .notCallable, "the name \(KeptKey(key)) belongs to a connection, which can't reply")
     }
     let id = MailboxID(rawValue: target.rawValue)
-    return EventLoop.isReachable(id) ? id : nil
+    return MailboxAdmission.isReachable(id) ? id : nil
   }
 
   private static var callingLoop: EventLoop? {
@@ -117,7 +117,7 @@ package final class CallRequest: Sendable {
     guard !call.isOver else { return }
     call.isSent(to: id)
     let message = Message(adopting: .envelope(of: payload, attaching: ticket))
-    EventLoop.send(
+    WaitingSenders.send(
       message, to: id, priority: priority, withinMilliseconds: call.milliseconds
     ) { [self] outcome in
       switch outcome {

@@ -96,7 +96,7 @@ final class CallsAwaitingNames: @unchecked Sendable {
       return true
     }
     guard isOpen else { return name.cancel() }
-    loop.monitorEnd(runtime)
+    EndWatch.monitor(loop, runtime)
     // It may have got an owner before the watch began.
     lookUp(line)
   }

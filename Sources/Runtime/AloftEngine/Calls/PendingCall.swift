@@ -61,7 +61,7 @@ package final class PendingCall: @unchecked Sendable {
 
   /// Once, before the message is sent.
   func start(on home: EventLoop, key: KeptKey?, _ caller: Caller) {
-    let deadline: UInt64 = home.tick(after: milliseconds)
+    let deadline: UInt64 = home.timers.tick(after: milliseconds)
     let isAtHome: Bool = home.isCurrent
     waiter = Waiter(home: home, deadline: deadline, caller: caller, isCallerAtHome: isAtHome)
     self.key = key
@@ -74,7 +74,7 @@ package final class PendingCall: @unchecked Sendable {
   private func startTimer(on home: EventLoop, at deadline: UInt64) {
     guard !isOver else { return }
     guard home.isCurrent, home.isRunning else { return homeEnded() }
-    timer = home.startTimer(atTick: deadline, .deadline(self))
+    timer = home.timers.start(atTick: deadline, .deadline(self))
     guard timer == nil else { return }
     fail(AloftError(.timerLimit, "the event loop has no timer left for another call's deadline"))
   }
@@ -118,7 +118,7 @@ package final class PendingCall: @unchecked Sendable {
 
   private func arrived(on loop: EventLoop) {
     guard !isOver else { return }
-    guard loop.findsMailbox(mailbox) else { return failWithMailbox() }
+    guard loop.mailboxes.exists(mailbox) else { return failWithMailbox() }
     loop.workers.recentCalls.add(self, on: loop)
   }
 
@@ -137,7 +137,7 @@ package final class PendingCall: @unchecked Sendable {
 
   /// Nobody holds the message any more, and it wasn't answered.
   func isDropped() {
-    guard EventLoop.isOpen(mailbox) else { return failWithMailbox() }
+    guard MailboxAdmission.isOpen(mailbox) else { return failWithMailbox() }
     fail(
       AloftError(
         .noReply,
@@ -202,9 +202,9 @@ package final class PendingCall: @unchecked Sendable {
   /// Finds the loop by the timer's ID, because a reference would cost two atomic operations.
   private static func cancel(_ timer: TimerID) {
     if let home = unsafe LoopTable.owner(loop: timer.loop) {
-      unsafe home._withUnsafeGuaranteedRef { $0.cancelTimerFromAnyThread(timer) }
+      unsafe home._withUnsafeGuaranteedRef { $0.timers.cancelFromAnyThread(timer) }
     } else {
-      _ = EventLoop.withExistingLoop(timer.loop) { $0.cancelTimerFromAnyThread(timer) }
+      _ = EventLoop.withExistingLoop(timer.loop) { $0.timers.cancelFromAnyThread(timer) }
     }
   }
 

@@ -56,26 +56,3 @@ package struct AnswerPolling {
     }
   }
 }
-
-extension EventLoop {
-  /// On the loop: a peer is likely to write as soon as it has read what this turn sends.
-  @inline(__always)
-  package func expectAnswer() { unsafe hot.pointee.answerPolling.expect() }
-
-  /// Whether to look at the sockets again instead of sleeping.
-  @inline(__always)
-  func pollsForAnswer() -> Bool {
-    unsafe hot.pointee.answerPolling.isExpected
-      && hot.pointee.answerPolling.polls(now: driver.now())
-  }
-
-  /// A turn begins with events.
-  @inline(__always)
-  func eventsCame() {
-    let now: UInt64 = unsafe hot.pointee.now
-    unsafe hot.pointee.lastWork = now
-    if unsafe hot.pointee.answerPolling.isExpected {
-      unsafe hot.pointee.answerPolling.end(now: now)
-    }
-  }
-}

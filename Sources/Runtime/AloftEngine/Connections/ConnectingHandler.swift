@@ -54,7 +54,7 @@ package final class ConnectingHandler: ConnectionHandler, @unchecked Sendable {
     }
     replyLater = reply
     let limit = settings.connectTimeout
-    deadline = loop.startTimer(afterMilliseconds: limit == 0 ? .max : UInt64(limit)) {
+    deadline = loop.timers.start(afterMilliseconds: limit == 0 ? .max : UInt64(limit)) {
       [weak self, reply] in
       guard let self else { return }
       deadline = nil
@@ -109,15 +109,15 @@ package final class ConnectingHandler: ConnectionHandler, @unchecked Sendable {
 
   private func tryNext() {
     guard let loop, reply != nil else { return }
-    if let nextAttempt { loop.cancelTimer(nextAttempt) }
+    if let nextAttempt { loop.timers.cancel(nextAttempt) }
     nextAttempt = nil
     while !left.isEmpty {
       let one = left.removeFirst()
       do throws(AloftError) {
-        let id = try loop.connect(to: one, from: local, host: host, handler: self)
+        let id = try loop.connections.connect(to: one, from: local, host: host, handler: self)
         attempts.append((id, one))
         if left.isEmpty { return }
-        nextAttempt = loop.startTimer(afterMilliseconds: Self.attemptDelay) { [weak self] in
+        nextAttempt = loop.timers.start(afterMilliseconds: Self.attemptDelay) { [weak self] in
           self?.nextAttempt = nil
           self?.tryNext()
         }
@@ -139,9 +139,9 @@ package final class ConnectingHandler: ConnectionHandler, @unchecked Sendable {
     replyLater = nil
     if let lookUp { hosts.withdraw(lookUp) }
     lookUp = nil
-    for timer in [nextAttempt, deadline] { if let timer { loop.cancelTimer(timer) } }
+    for timer in [nextAttempt, deadline] { if let timer { loop.timers.cancel(timer) } }
     (nextAttempt, deadline, left) = (nil, nil, [])
-    for attempt in attempts { loop.reset(attempt.id) }
+    for attempt in attempts { loop.connections.reset(attempt.id) }
     attempts = []
     reply.complete(result)
   }
@@ -150,18 +150,18 @@ package final class ConnectingHandler: ConnectionHandler, @unchecked Sendable {
 
   override package func opened(_ id: ConnectionID) {
     guard let loop, reply != nil, let place = attempts.firstIndex(where: { $0.id == id }) else {
-      EventLoop.owner(of: id)?.reset(id)
+      EventLoop.owner(of: id)?.connections.reset(id)
       return
     }
     attempts.remove(at: place)
-    loop.setHandler(id, next)
+    loop.connections.setHandler(id, next)
     next.opened(id)
     finish(.success(id))
   }
 
   override package func closed(_ id: ConnectionID, _ reason: CloseReason) {
     guard let place = attempts.firstIndex(where: { $0.id == id }) else { return }
-    let problem = loop?.securityProblem(of: id)
+    let problem = loop?.records.channel(of: id)?.problem
     failures.append(failure(reason, problem, of: attempts.remove(at: place).address))
     tryNext()
   }

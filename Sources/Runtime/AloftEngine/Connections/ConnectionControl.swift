@@ -18,13 +18,13 @@ package enum ConnectionControl: Sendable {
   package func perform(on id: ConnectionID, _ loop: EventLoop) {
     loop.posts.performCallsOfCurrentTask(on: id)
     // An orderly end must not hide that the connection has missed output.
-    loop.resetMissing()
+    loop.rejectedWrites.resetMissed()
     switch self {
-    case .close: loop.close(id)
-    case .reset: loop.reset(id)
-    case .finishWriting: loop.finishWriting(id)
-    case .pauseReading: loop.pauseReading(id)
-    case .resumeReading: loop.resumeReading(id)
+    case .close: loop.connections.close(id)
+    case .reset: loop.connections.reset(id)
+    case .finishWriting: loop.writer.finishWriting(id)
+    case .pauseReading: loop.reader.pause(id)
+    case .resumeReading: loop.reader.resume(id)
     }
   }
 

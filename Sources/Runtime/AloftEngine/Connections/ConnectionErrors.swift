@@ -71,3 +71,12 @@ extension AloftError {
     }
   }
 }
+
+/// The system's description of an errno value.
+package func describeErrno(_ errno: Int32) -> String {
+  unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: 128) { buffer in
+    // This is the XSI variant, which fills the buffer.
+    guard unsafe strerror_r(errno, buffer.baseAddress!, 128) == 0 else { return "errno \(errno)" }
+    return unsafe String(cString: buffer.baseAddress!)
+  }
+}

@@ -49,7 +49,7 @@ open class ConnectionHandler: @unchecked Sendable {
   open func ended(_ id: ConnectionID) {}
   /// The peer has finished within a line or a frame. `ended` follows if the connection stays open.
   open func endedWithinMessage(_ id: ConnectionID) {
-    EventLoop.owner(of: id)?.reset(id, because: .unfinishedMessage)
+    EventLoop.owner(of: id)?.connections.reset(id, because: .unfinishedMessage)
   }
   /// The peer has reset it. What it had sent is still to be read, and then `closed` follows.
   open func broke(_ id: ConnectionID) {}

@@ -1,6 +1,8 @@
 /// What a loop knows of one connection: a cache line, beside the driver's three.
 @safe
 package struct ConnectionState {
+  package typealias Pointer = UnsafeMutablePointer<ConnectionState>
+
   enum Phase: UInt8 {
     case free = 0
     case connecting
@@ -101,6 +103,22 @@ package struct ConnectionState {
     unsafe self.handler = unsafe handler
     context = 0
     unsafe frame = nil
+  }
+
+  /// Whether the connection has a socket.
+  @inline(__always) var isAlive: Bool { phase != .free && phase != .dead }
+
+  /// These three are those of the present handler.
+  @inline(__always)
+  var settings: ConnectionSettings? { unsafe handler?._withUnsafeGuaranteedRef { $0.settings } }
+  var security: ConnectionSecurity? { unsafe handler?._withUnsafeGuaranteedRef { $0.security } }
+  var isOutputComplete: Bool {
+    unsafe handler?._withUnsafeGuaranteedRef { $0.isOutputComplete } ?? false
+  }
+
+  @inline(__always)
+  func isOpen(with expected: ConnectionHandler) -> Bool {
+    unsafe phase == .open && handler?.toOpaque() == Unmanaged.passUnretained(expected).toOpaque()
   }
 
   @inline(__always)

@@ -71,7 +71,7 @@ package struct ConnectionTable: ~Copyable {
   }
 
   /// Every slot in use, in order; the body may remove.
-  package func forEach(_ body: (UInt32, UnsafeMutablePointer<ConnectionState>) -> Void) {
+  package func forEachSlot(_ body: (UInt32, UnsafeMutablePointer<ConnectionState>) -> Void) {
     for index in 0..<Self.chunksMax {
       for at in 0..<Self.chunkSlots {
         guard let chunk = unsafe chunks[index] else { break }

@@ -15,9 +15,7 @@ struct CustomFrames {
   /// As long as the handler stays the connection's.
   @inline(never)
   func receive(_ rest: inout Slice<UnsafeRawBufferPointer>) {
-    while unsafe !rest.isEmpty && state.pointee.phase == .open
-      && state.pointee.handler?.toOpaque() == Unmanaged.passUnretained(handler).toOpaque()
-    {
+    while unsafe !rest.isEmpty && state.pointee.isOpen(with: handler) {
       let input = unsafe UnsafeRawBufferPointer(rebasing: rest)
       let taken: Int =
         if let frame = unsafe state.pointee.frame {
@@ -36,7 +34,7 @@ struct CustomFrames {
       unsafe handler.received(id, UnsafeRawBufferPointer(rebasing: input[..<length]))
       return length
     }
-    _ = unsafe loop.keepLine(id.slot, state, input, limit)
+    _ = unsafe loop.frames.append(id.slot, state, input, limit)
     unsafe state.pointee.frame?.pointee.header = UInt32(length)
     return input.count
   }
@@ -51,7 +49,7 @@ struct CustomFrames {
     var length = unsafe Int(frame.pointee.header)
     let wanted: Int = max((length > 0 ? length : Int(limit) + 1) - before, 1)
     let part = unsafe UnsafeRawBufferPointer(rebasing: input.prefix(wanted))
-    guard unsafe loop.keepLine(id.slot, state, part, limit) else { return 0 }
+    guard unsafe loop.frames.append(id.slot, state, part, limit) else { return 0 }
     let kept = unsafe UnsafeRawBufferPointer(
       start: frame.pointee.payload?.header.pointee.bytes, count: before + part.count)
     if length == 0 {
@@ -62,15 +60,15 @@ struct CustomFrames {
     guard length > 0, length <= kept.count else { return part.count }
     // The handler may set another one, with frames of its own.
     unsafe state.pointee.frame = nil
-    unsafe loop.hot.pointee.frameTold = frame.pointee.payload
-    unsafe handler.received(id, UnsafeRawBufferPointer(rebasing: kept[..<length]))
-    unsafe loop.hot.pointee.frameTold = nil
+    unsafe loop.arena.withAssembled(frame.pointee.payload) {
+      unsafe handler.received(id, UnsafeRawBufferPointer(rebasing: kept[..<length]))
+    }
     // Some protocols know the end of a frame only by the beginning of the next.
     if length < before {
       let next = unsafe UnsafeRawBufferPointer(rebasing: kept[length..<before])
-      unsafe loop.receivedFramed(id.slot, state, next)
+      unsafe loop.frames.decode(id.slot, state, next)
     }
-    unsafe loop.hot.pointee.frames.give(frame)
+    unsafe loop.frames.recycle(frame)
     return max(length - before, 0)
   }
 
@@ -79,9 +77,9 @@ struct CustomFrames {
     let length: Int = unsafe handler.frameLength(id, input)
     let least: Int = length == 0 ? input.count : length
     if length < 0 {
-      unsafe loop.drop(id.slot, state, .system(errno: EPROTO), .reset)
+      unsafe loop.connections.drop(id.slot, state, .system(errno: EPROTO), .reset)
     } else if least > limit {
-      unsafe loop.drop(id.slot, state, .frameTooLarge(least), .reset)
+      unsafe loop.connections.drop(id.slot, state, .frameTooLarge(least), .reset)
     }
     return unsafe state.pointee.phase == .open ? length : nil
   }

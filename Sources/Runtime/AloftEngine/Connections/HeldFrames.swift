@@ -24,8 +24,7 @@ struct HeldFrames {
   /// After a write beyond the high-water mark: has the next frame come to `take`.
   func mark() {
     guard unsafe state.pointee.frame == nil else { return }
-    unsafe state.pointee.frame = loop.hot.pointee.frames.take()
-    unsafe state.pointee.frame?.pointee.kind = .mark
+    unsafe loop.frames.partialFrame(of: state).pointee.kind = .mark
   }
 
   /// For input behind a mark, or behind held input. Returns how much of it is held: all or nothing.
@@ -33,28 +32,29 @@ struct HeldFrames {
   func take(_ input: UnsafeRawBufferPointer) -> Int {
     if kind == .mark {
       removeMark()
-      guard unsafe loop.pauseIfBehind(slot, state) else { return 0 }
+      guard unsafe loop.reader.pauseIfBehind(slot, state) else { return 0 }
     }
     let next: PartialFrame.Kind = kind ?? .held
     // The driver reads no more, so this is bounded by one read.
-    _ = unsafe loop.keepLine(slot, state, input, .max - 1)
+    _ = unsafe loop.frames.append(slot, state, input, .max - 1)
     unsafe state.pointee.frame?.pointee.kind = next
     return input.count
   }
 
   func removeMark() {
     guard kind == .mark, let mark = unsafe state.pointee.frame.take() else { return }
-    unsafe loop.hot.pointee.frames.give(mark)
+    unsafe loop.frames.recycle(mark)
   }
 
   /// The output has room again. The frames follow `writable`, by a job.
   func release() {
     guard kind == .held else { return }
     unsafe state.pointee.frame?.pointee.kind = .released
-    let id: ConnectionID = unsafe loop.id(slot, state.pointee.generation)
+    let id: ConnectionID = unsafe loop.connections.id(slot, state)
     loop.executeUnrefused { [unowned loop] in
-      loop.deliverWritable()
-      guard loop.isOpen(id), let state = unsafe loop.find(id) else { return }
+      loop.connectionEvents.deliverWritable()
+      guard loop.connections.isOpen(id), let state = unsafe loop.connections.find(id)
+      else { return }
       unsafe HeldFrames(loop, id.slot, state).deliver()
     }
   }
@@ -68,53 +68,20 @@ struct HeldFrames {
 
   private func deliver() {
     guard isHolding, let held = unsafe state.pointee.frame.take() else { return }
-    unsafe loop.endPauseByOutput(slot, state)
+    unsafe loop.reader.endPauseByOutput(slot, state)
     // `writable` may have filled the queue again.
     if unsafe !state.pointee.flags.contains(.sealed) { mark() }
     let start = unsafe held.pointee.payload?.header.pointee.bytes
     let input = unsafe UnsafeRawBufferPointer(start: start, count: Int(held.pointee.filled))
-    unsafe loop.deliver(slot, state, input)
-    unsafe loop.hot.pointee.frames.give(held)
-    if unsafe state.pointee.flags.contains(.peerEnded) { unsafe loop.peerEnded(slot, state) }
+    unsafe loop.reader.deliver(slot, state, input)
+    unsafe loop.frames.recycle(held)
+    if unsafe state.pointee.flags.contains(.peerEnded) {
+      unsafe loop.connectionEvents.peerEnded(slot, state)
+    }
   }
 }
 
 extension ConnectionSettings {
   /// A handler that takes frames together has a backlog of its own, and writes that wait.
   var holdsFramesBack: Bool { framing != .none && !takesFrames }
-}
-
-extension EventLoop {
-  /// Returns whether queued output pauses the connection's reads, counting this turn's writes.
-  func pauseIfBehind(_ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>) -> Bool {
-    let name: ConnectionID = unsafe id(slot, state.pointee.generation)
-    guard let mark: UInt32 = unsafe highWater(of: state) else { return false }
-    if queuedBytes(name) > mark { submit() }
-    guard isOpen(name) else { return false }
-    unsafe pauseAboveHighWater(slot, state)
-    return unsafe state.pointee.flags.contains(.pausedByOutput)
-  }
-
-  /// The same for a handler that divides its input itself. After true, `writable` follows.
-  package func pauseIfBehind(_ id: ConnectionID) -> Bool {
-    guard let state = unsafe find(id), unsafe pauseIfBehind(id.slot, state) else { return false }
-    unsafe state.pointee.flags.insert(.blocked)
-    return true
-  }
-
-  func pauseAboveHighWater(_ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>) {
-    guard let mark: UInt32 = unsafe highWater(of: state), unsafe state.pointee.queued > mark,
-      unsafe !state.pointee.flags.contains(.pausedByOutput)
-    else { return }
-    if unsafe !state.pointee.isPaused { unsafe enqueue(Operation(.pause, slot: slot)) }
-    unsafe state.pointee.flags.insert(.pausedByOutput)
-  }
-
-  /// Nil for a connection that its output never pauses.
-  private func highWater(of state: UnsafeMutablePointer<ConnectionState>) -> UInt32? {
-    let isOutgoing: Bool = unsafe state.pointee.flags.contains(.outgoing)
-    return unsafe state.pointee.handler?._withUnsafeGuaranteedRef {
-      isOutgoing && $0.settings.readsOnIfOutgoing ? nil : $0.settings.highWater
-    }
-  }
 }

@@ -92,8 +92,8 @@ package struct MessageBacklog: ~Copyable {
   }
 
   private mutating func addPiece(_ count: Int) {
-    room = max(count, oldest == nil ? 960 : EventLoop.framesBytesMax)
-    let piece = EventLoop.newMessage(count: room)
+    room = max(count, oldest == nil ? 960 : FrameDecoder.batchBytesMax)
+    let piece = MessageMemory.newMessage(count: room)
     unsafe piece.header.pointee.link = 0
     if let newest {
       unsafe newest.header.pointee.count = UInt32(writeAt! - newest.header.pointee.bytes)

@@ -95,7 +95,7 @@ package final class PostedCall: @unchecked Sendable {
       } else {
         // The message still belongs to the sender, who gets the result at once.
         (call.action, call.done) = (nil, nil)
-        if result == .busy, done == nil { loop.missed([id]) }
+        if result == .busy, done == nil { loop.rejectedWrites.noteMissed([id]) }
       }
       return result
     }
@@ -132,7 +132,7 @@ package final class PostedCall: @unchecked Sendable {
     guard let action: Action = action.take() else { preconditionFailure("a post ran twice") }
     let loop: EventLoop = unsafe self.loop
     // An orderly close must not hide missed output, and no later output may follow it.
-    loop.resetMissing()
+    loop.rejectedWrites.resetMissed()
     let outer: PostedCalls.Activity = exchange(&loop.posts.activity, with: .init(action))
     let result: WriteResult = perform(action, on: loop)
     loop.posts.activity = outer
@@ -151,12 +151,13 @@ package final class PostedCall: @unchecked Sendable {
     switch action {
     case .post(let block):
       return write(block, on: loop) {
-        loop.giveUp(connection, errno: ENOBUFS)
+        loop.rejectedWrites.reset(connection, errno: ENOBUFS)
         return .wouldBlock
       }
     case .write(let block):
       return write(block, on: loop) {
-        loop.preventGap(after: .wouldBlock, connection, adopting: block, asFrame: false)
+        loop.rejectedWrites.preventGap(
+          after: .wouldBlock, connection, adopting: block, asFrame: false)
       }
     case .protocolWrite(_, let body): return body()
     case .response(_, let body): return body() ? .accepted : .closed
@@ -170,7 +171,7 @@ package final class PostedCall: @unchecked Sendable {
   private func write(
     _ block: MessageBlock, on loop: EventLoop, whenFull: () -> WriteResult
   ) -> WriteResult {
-    var result: WriteResult = loop.write(connection, adopting: block)
+    var result: WriteResult = loop.writer.write(connection, adopting: block)
     if result == .wouldBlock, done == nil,
       !loop.outputReserve.keep(block, for: connection, isBroadcast: false)
     {
@@ -198,9 +199,9 @@ extension PostedCall {
   package static func write(
     copying bytes: UnsafeRawBufferPointer, to id: ConnectionID, asFrame: Bool
   ) -> WriteResult {
-    guard bytes.count <= EventLoop.excessBytesMax else {
+    guard bytes.count <= RejectedWrites.excessBytesMax else {
       // No message can be that large, and later output must not follow the gap.
-      let reset: Action = .control { EventLoop.current?.giveUp(id, errno: EMSGSIZE) }
+      let reset: Action = .control { EventLoop.current?.rejectedWrites.reset(id, errno: EMSGSIZE) }
       _ = send(reset, to: id)
       return .closed
     }
@@ -208,9 +209,9 @@ extension PostedCall {
     if asFrame {
       var frame: [UInt8] = unsafe withUnsafeBytes(of: UInt32(bytes.count).bigEndian, Array.init)
       unsafe frame.append(contentsOf: bytes)
-      block = unsafe frame.withUnsafeBytes { unsafe EventLoop.newMessage(copying: $0) }
+      block = unsafe frame.withUnsafeBytes { unsafe MessageMemory.newMessage(copying: $0) }
     } else {
-      block = unsafe EventLoop.newMessage(copying: bytes)
+      block = unsafe MessageMemory.newMessage(copying: bytes)
     }
     let result: WriteResult = write(.write(block), to: id)
     if result != .accepted { MessageBlock.release(block) }
@@ -220,8 +221,7 @@ extension PostedCall {
   /// Posts a message as a frame, and takes the reference over if the write is accepted.
   @inline(never)
   static func writeFrame(adopting block: MessageBlock, to id: ConnectionID) -> WriteResult {
-    let bytes = unsafe UnsafeRawBufferPointer(
-      start: block.header.pointee.bytes, count: block.byteCount)
+    let bytes = unsafe block.payload
     let result: WriteResult = unsafe write(copying: bytes, to: id, asFrame: true)
     if result == .accepted { MessageBlock.release(block) }
     return result

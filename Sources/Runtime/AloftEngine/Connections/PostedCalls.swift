@@ -76,7 +76,8 @@ package final class PostedCalls: @unchecked Sendable {
   @inline(never)
   private func performCalls(on id: ConnectionID, ofAllTasks: Bool) {
     // A posted call has its place in the order already.
-    guard activity == .none, ofAllTasks || EventLoop.current?.isRunningTask == true else { return }
+    guard activity == .none, ofAllTasks || EventLoop.current?.scheduler.isRunningTask == true
+    else { return }
     let task: UInt = CurrentTask.address
     let due: [PostedCall] = state.withLock { state in
       let due: [PostedCall] =

@@ -57,8 +57,8 @@ final class OutputReserve {
   /// Each promise is for half a queue, or for one message of any size. With none, this only notes
   /// that the connection has senders that wait.
   func promise(_ count: Int, to id: ConnectionID) {
-    guard loop.isAlive(id) else { return }
-    unsafe loop.find(id)?.pointee.promises.add(count, atMs: loop.hot.pointee.tick)
+    guard loop.connections.isAlive(id) else { return }
+    unsafe loop.connections.find(id)?.pointee.promises.add(count, atMs: loop.tick)
   }
 
   /// What waits here beside the connection's queue.
@@ -66,8 +66,8 @@ final class OutputReserve {
 
   /// For a connection with queued output.
   func isReading(_ id: ConnectionID) -> Bool {
-    guard let state = unsafe loop.find(id) else { return false }
-    let tick = unsafe UInt32(truncatingIfNeeded: loop.hot.pointee.tick)
+    guard let state = unsafe loop.connections.find(id) else { return false }
+    let tick = loop.tickBits
     if unsafe tick &- state.pointee.progress < Self.silenceMsMax { return true }
     // The system takes more only when megabytes are free, though the peer reads all the time.
     return (loop.driver.sinceTaken(by: id.slot) ?? UInt32.max) < Self.silenceMsMax
@@ -76,14 +76,14 @@ final class OutputReserve {
   /// Takes a reference to a message for which the connection's queue had no room. False if the
   /// connection has to miss it.
   func keep(_ block: MessageBlock, for id: ConnectionID, isBroadcast: Bool) -> Bool {
-    guard let state = unsafe loop.find(id), unsafe state.pointee.promises.isPaced,
-      let settings: ConnectionSettings = loop.settings(of: id)
+    guard let state = unsafe loop.connections.find(id), unsafe state.pointee.promises.isPaced,
+      let settings: ConnectionSettings = loop.connections.settings(of: id)
     else { return false }
     if block.byteCount == 0 { return true }
     let backlog: Backlog = backlogs[id] ?? Backlog()
     let share: Int = max(Int(settings.queuedMax) / 2, 1)
     let size: Int = min(block.byteCount, share)
-    let promises: UInt32 = unsafe state.pointee.promises.count(atMs: loop.hot.pointee.tick)
+    let promises: UInt32 = unsafe state.pointee.promises.count(atMs: loop.tick)
     if backlog.promisedBytes < size, promises > 0 {
       promise(-1, to: id)
       backlog.promisedBytes += share
@@ -107,26 +107,29 @@ final class OutputReserve {
   /// failed, or has come to its `Ending`.
   @discardableResult
   func refill(_ id: ConnectionID) -> Bool {
-    guard let backlog: Backlog = backlogs[id], loop.isAlive(id), let state = unsafe loop.find(id),
-      let limit: UInt32 = loop.settings(of: id)?.queuedMax
+    guard let backlog: Backlog = backlogs[id], loop.connections.isAlive(id),
+      let state = unsafe loop.connections.find(id),
+      let limit: UInt32 = loop.connections.settings(of: id)?.queuedMax
     else { return false }
     // Only an open connection encrypts, and only that can begin to close.
     if backlog.ending == .close { unsafe state.pointee.phase = .open }
-    while unsafe state.pointee.queued <= limit, loop.isOpen(id), !backlog.isEmpty {
-      while loop.queuedBytes(id) <= limit, loop.isOpen(id), let item: Item = backlog.popFirst() {
+    while unsafe state.pointee.queued <= limit, loop.connections.isOpen(id), !backlog.isEmpty {
+      while loop.writer.queuedBytes(id) <= limit, loop.connections.isOpen(id),
+        let item: Item = backlog.popFirst()
+      {
         unsafe write(item.block, id.slot, state)
       }
-      loop.submit()
+      loop.output.submit()
     }
-    guard loop.isOpen(id) else { return true }
+    guard loop.connections.isOpen(id) else { return true }
     guard backlog.isEmpty else {
       if backlog.ending == .close { unsafe state.pointee.phase = .closing }
       return false
     }
     remove(id)
     guard let ending: Ending = backlog.ending else { return false }
-    unsafe loop.endPauseByOutput(id.slot, state)
-    if ending == .close { loop.close(id) } else { loop.finishWriting(id) }
+    unsafe loop.reader.endPauseByOutput(id.slot, state)
+    if ending == .close { loop.connections.close(id) } else { loop.writer.finishWriting(id) }
     return true
   }
 
@@ -141,16 +144,16 @@ final class OutputReserve {
     backlogs[id] = nil
     guard backlogs.isEmpty else { return }
     backlogs = [:]
-    unsafe loop.hot.pointee.hasReservedOutput = false
-    if let timer: TimerID = timer.take() { loop.cancelTimer(timer) }
+    loop.hasReservedOutput = false
+    if let timer: TimerID = timer.take() { loop.timers.cancel(timer) }
   }
 
   private func add(_ backlog: Backlog, for id: ConnectionID) {
     backlogs[id] = backlog
-    unsafe loop.hot.pointee.hasReservedOutput = true
+    loop.hasReservedOutput = true
     guard timer == nil else { return }
     let interval: UInt32 = Self.checkIntervalMs
-    timer = loop.startTimer(afterMilliseconds: UInt64(interval), period: interval) {
+    timer = loop.timers.start(afterMilliseconds: UInt64(interval), period: interval) {
       [unowned self] in resetSilent()
     }
   }
@@ -161,18 +164,17 @@ final class OutputReserve {
     let silent: [ConnectionID] = backlogs.compactMap { id, backlog in
       backlog.needsReader && backlog.ending == nil && !isReading(id) ? id : nil
     }
-    for id in silent.sorted(by: { $0.slot < $1.slot }) { loop.giveUp(id, errno: ENOBUFS) }
+    for id in silent.sorted(by: { $0.slot < $1.slot }) {
+      loop.rejectedWrites.reset(id, errno: ENOBUFS)
+    }
   }
 
   private func write(
     _ block: MessageBlock, _ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>
   ) {
-    guard unsafe state.pointee.flags.contains(.secured) else {
-      return unsafe loop.add(slot, state, block)
-    }
-    let start = unsafe UnsafeRawPointer(block.header.pointee.bytes)
-    unsafe loop.gatherPlain(
-      slot, state, UnsafeRawBufferPointer(start: start, count: block.byteCount))
+    guard unsafe state.pointee.flags.contains(.secured)
+    else { return unsafe loop.output.add(slot, state, block) }
+    unsafe loop.records.add(slot, state, block.payload)
     MessageBlock.release(block)
   }
 }

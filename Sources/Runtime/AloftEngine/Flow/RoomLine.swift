@@ -42,7 +42,7 @@ final class RoomLine {
 
   func add(_ wait: RoomWait, for connections: [ConnectionID], _ answer: Promise<WaitOutcome>) {
     // Only the driver knows how much of this turn's output the sockets take.
-    loop.submit()
+    loop.output.submit()
     for id in connections { loop.outputReserve.promise(0, to: id) }
     let waiter = Waiter(wait, connections, answer)
     if serve(waiter) { return }
@@ -60,8 +60,8 @@ final class RoomLine {
 
   private func scheduleRound(afterMs delay: UInt64) {
     intervalMs = delay
-    if let timer, loop.rearmTimer(timer, afterMilliseconds: delay) { return }
-    timer = loop.startTimer(afterMilliseconds: delay) { [unowned self] in serveRound() }
+    if let timer, loop.timers.rearm(timer, afterMilliseconds: delay) { return }
+    timer = loop.timers.start(afterMilliseconds: delay) { [unowned self] in serveRound() }
     guard timer == nil else { return }
     windows = [:]
     for waiter in takeWaiters() { waiter.answer.complete(.timedOut) }
@@ -69,7 +69,7 @@ final class RoomLine {
 
   private func serveRound() {
     timer = nil
-    loop.submit()
+    loop.output.submit()
     for (id, window) in windows {
       let size: Int = isCrowded(id) ? 0 : max(1, 2 * window.size)
       windows[id] = Window(size: size, left: size)
@@ -86,18 +86,18 @@ final class RoomLine {
   private func serve(_ waiter: Waiter) -> Bool {
     if waiter.wait.isAnswered { return true }
     if waiter.wait.isSingle, let id: ConnectionID = waiter.connections.first {
-      guard loop.isOpen(id) else {
+      guard loop.connections.isOpen(id) else {
         waiter.answer.complete(.closed)
         return true
       }
-      unsafe loop.find(id)?.pointee.promises.noteAwaitedAlone()
+      unsafe loop.connections.find(id)?.pointee.promises.noteAwaitedAlone()
       // Not the low-water mark: a message that was refused may be larger than the rest.
-      if loop.queuedBytes(id) > 0 {
+      if loop.writer.queuedBytes(id) > 0 {
         if windows[id] == nil { windows[id] = Window() }
         return false
       }
     }
-    let turnTime: UInt64 = unsafe loop.hot.pointee.now
+    let turnTime: UInt64 = loop.turnTime
     if answers.turnTime != turnTime { answers = (turnTime, 0) }
     guard answers.count < Self.answersPerTurn else { return false }
     for id in waiter.connections[waiter.passed...] {
@@ -107,7 +107,7 @@ final class RoomLine {
     answers.count += 1
     let halves: Int = waiter.wait.isSingle ? 2 : 1
     for id in waiter.connections { loop.outputReserve.promise(halves, to: id) }
-    loop.backlog.promise(atMs: unsafe loop.hot.pointee.tick)
+    loop.backlog.promise(atMs: loop.tick)
     waiter.answer.complete(.accepted)
     return true
   }
@@ -123,10 +123,12 @@ final class RoomLine {
   }
 
   private func isCrowded(_ id: ConnectionID) -> Bool {
-    guard loop.isOpen(id), let settings: ConnectionSettings = loop.settings(of: id) else {
+    guard loop.connections.isOpen(id),
+      let settings: ConnectionSettings = loop.connections.settings(of: id)
+    else {
       return false
     }
-    return !settings.skipsWhenFull && loop.queuedBytes(id) > settings.queuedMax / 2
+    return !settings.skipsWhenFull && loop.writer.queuedBytes(id) > settings.queuedMax / 2
       && loop.outputReserve.isReading(id)
   }
 }

@@ -60,7 +60,7 @@ package final class BlockingJobs {
     let id: ID = UInt64(loop.number) << 56 | Self.submitted.add(1, ordering: .relaxed).newValue
     var timer: TimerID?
     if let limit {
-      timer = try loop.startUserTimer(afterMilliseconds: limit) { [unowned self] in
+      timer = try loop.timers.startForProgram(afterMilliseconds: limit) { [unowned self] in
         if threads.withdraw(number: id) { finish(id, .timedOut) }
       }
     }
@@ -70,7 +70,7 @@ package final class BlockingJobs {
       loop.executeSurely { loop.blockingJobs.finish(id, runs ? .done : .cancelled) }
     }
     guard status == 0 else {
-      if let timer { loop.cancelTimer(timer) }
+      if let timer { loop.timers.cancel(timer) }
       throw refusal(status)
     }
     jobs[id] = Job(completion: completion, timer: timer, pending: pending)
@@ -122,8 +122,8 @@ package final class BlockingJobs {
       job.pending.end()
     }
     guard loop.isRunning else { return job.completion(.closed) }
-    if let timer: TimerID = job.timer { loop.cancelTimer(timer) }
-    loop.noteStep()
+    if let timer: TimerID = job.timer { loop.timers.cancel(timer) }
+    loop.scheduler.noteStep()
     loop.activity.during(LoopCall(.blockingResult)) { job.completion(outcome) }
   }
 

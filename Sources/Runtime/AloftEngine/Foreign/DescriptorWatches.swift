@@ -141,7 +141,7 @@ package final class DescriptorWatches {
     watch.serial = lastSerial
     watch.hasFired = false
     owners[descriptor] = watch
-    loop.workCame()
+    loop.noteWork()
   }
 
   private func disarm(_ watch: Watch) {

@@ -10,6 +10,11 @@ package import AloftQueue
 /// The loop sets the estimate to the backlog, and each waiting sender adds its own message. So
 /// senders are also slowed while the loop is blocked, and their messages wait in its inbox.
 package enum BacklogLimit {
+  struct Storage {
+    /// A loop's congested mailboxes, by slot.
+    fileprivate var congested: [UInt32: Congestion] = [:]
+  }
+
   /// Far above a healthy backlog, and far below the memory of a small server.
   package static let bytesMax: Int = 64 << 20
 
@@ -27,8 +32,12 @@ package enum BacklogLimit {
   @inline(__always)
   package static func mustWait(toSend block: MessageBlock, to id: MailboxID) -> Bool {
     guard let loop = unsafe EventLoop.unretainedOwner(of: id) else { return !charge(block, to: id) }
-    return unsafe loop._withUnsafeGuaranteedRef { unsafe !$0.hot.pointee.mail.congested.isEmpty }
-      && isExceeded(at: id)
+    return unsafe loop._withUnsafeGuaranteedRef { isAnyCongested(on: $0) } && isExceeded(at: id)
+  }
+
+  @inline(__always)
+  static func isAnyCongested(on loop: EventLoop) -> Bool {
+    !loop.backlogLimitStorage.congested.isEmpty
   }
 
   /// Whether the mailbox has no capacity, and its estimated backlog is above the limit.
@@ -51,7 +60,7 @@ package enum BacklogLimit {
     let isHandler: Bool = EventLoop.current?.activity.call == LoopCall(.message, id.rawValue)
     let task: UInt = CurrentTask.address
     _ = EventLoop.withExistingLoop(id.loop) { loop in
-      let deadline: UInt64 = loop.tick(after: limit)
+      let deadline: UInt64 = loop.timers.tick(after: limit)
       // The job arrives behind all that the caller has sent.
       loop.executeUnrefused { [unowned loop] in
         guard let congestion: Congestion = review(id, on: loop), !isHandler,
@@ -77,15 +86,12 @@ package enum BacklogLimit {
 
   /// The gate of a mailbox to which the limit applies, with its present word.
   private static func openGate(of id: MailboxID) -> (gate: MailboxGate, word: MailboxGateWord)? {
-    guard id.node == 0, id.generation & 1 != 0, let place: MailboxPlace = MailboxGates.place(id)
-    else { return nil }
-    let word: MailboxGateWord = place.gate.load()
-    return word.isOpen(id.generation) && !word.isBounded ? (place.gate, word) : nil
+    guard id.node == 0, let found = MailboxAdmission.openGate(id) else { return nil }
+    return found.word.isBounded ? nil : found
   }
 
   private static func isReceiver(_ task: UInt, of id: MailboxID, on loop: EventLoop) -> Bool {
-    guard task != 0, let state = unsafe loop.findMailbox(id) else { return false }
-    return unsafe state.pointee.handler?.takeUnretainedValue().isServed(byTask: task) ?? false
+    task != 0 && loop.mailboxes.handler(of: id)?.isServed(byTask: task) == true
   }
 
   // MARK: The mailbox's loop
@@ -108,8 +114,8 @@ package enum BacklogLimit {
     }
     let bytes: Int = unsafe state.pointee.queue.memoryBytes
     guard bytes > bytesMax else { return }
-    let id: MailboxID = unsafe loop.mailboxID(slot, state)
-    if unsafe loop.hot.pointee.mail.congested[slot] == nil { review(id, on: loop) }
+    let id: MailboxID = unsafe loop.mailboxes.id(slot, state)
+    if loop.backlogLimitStorage.congested[slot] == nil { review(id, on: loop) }
     loop.limits.report("mailbox backlog", unsafe describe(id, state, bytes: bytes))
   }
 
@@ -120,25 +126,24 @@ package enum BacklogLimit {
     if unsafe state.pointee.queue.isEmpty {
       unsafe state.pointee.flags.remove(.countsMemory)
     } else {
-      guard unsafe loop.hot.pointee.mail.congested[slot] != nil,
+      guard loop.backlogLimitStorage.congested[slot] != nil,
         unsafe state.pointee.queue.memoryBytes <= bytesMax
       else { return }
     }
-    unsafe review(loop.mailboxID(slot, state), on: loop)
+    unsafe review(loop.mailboxes.id(slot, state), on: loop)
   }
 
   /// Ends the congestion of a mailbox, if it has one, and lets its waiting senders go on.
   static func endCongestion(of slot: UInt32, on loop: EventLoop) {
-    guard unsafe !loop.hot.pointee.mail.congested.isEmpty else { return }
-    unsafe loop.hot.pointee.mail.congested.removeValue(forKey: slot)?.end(on: loop)
+    guard isAnyCongested(on: loop) else { return }
+    loop.backlogLimitStorage.congested.removeValue(forKey: slot)?.end(on: loop)
   }
 
   /// Corrects the gate's estimate, and begins or ends the congestion, which it returns.
   @discardableResult
   private static func review(_ id: MailboxID, on loop: EventLoop) -> Congestion? {
-    guard let (gate, word) = openGate(of: id), let state = unsafe loop.findMailbox(id) else {
-      return nil
-    }
+    guard let (gate, word) = openGate(of: id), let state = unsafe loop.mailboxes.find(id)
+    else { return nil }
     let isCounted: Bool = unsafe state.pointee.flags.contains(.countsMemory)
     let bytes: Int = unsafe isCounted ? state.pointee.queue.memoryBytes : 0
     // The bound leaves room for what senders add at the same time.
@@ -152,8 +157,8 @@ package enum BacklogLimit {
       endCongestion(of: id.slot, on: loop)
       return nil
     }
-    let congestion: Congestion = unsafe loop.hot.pointee.mail.congested[id.slot] ?? Congestion()
-    unsafe loop.hot.pointee.mail.congested[id.slot] = congestion
+    let congestion: Congestion = loop.backlogLimitStorage.congested[id.slot] ?? Congestion()
+    loop.backlogLimitStorage.congested[id.slot] = congestion
     return congestion
   }
 
@@ -182,8 +187,8 @@ final class Congestion {
   /// Completes `promise` at the tick `deadline`, or at the end of the congestion.
   fileprivate func add(_ promise: Promise<Void>, until deadline: UInt64, on loop: EventLoop) {
     arrivals += 1
-    let delay: UInt64 = deadline.saturatingMinus(loop.tick(after: 0))
-    let timer: TimerID? = loop.startTimer(afterMilliseconds: delay) { [self, number = arrivals] in
+    let delay: UInt64 = deadline.saturatingMinus(loop.timers.tick(after: 0))
+    let timer: TimerID? = loop.timers.start(afterMilliseconds: delay) { [self, number = arrivals] in
       waiters.removeValue(forKey: number)?.promise.complete(())
     }
     guard let timer else { return promise.complete(()) }
@@ -193,8 +198,8 @@ final class Congestion {
   /// Lets all waiters go on, in the order of their arrival.
   fileprivate func end(on loop: EventLoop) {
     let promises: [Promise<Void>] = waiters.sorted { $0.key < $1.key }.map(\.value.promise)
-    for waiter in waiters.values { loop.cancelTimer(waiter.timer) }
+    for waiter in waiters.values { loop.timers.cancel(waiter.timer) }
     waiters = [:]
-    loop.callEach(promises) { $1.complete(()) }
+    loop.workList.callEach(promises) { $1.complete(()) }
   }
 }

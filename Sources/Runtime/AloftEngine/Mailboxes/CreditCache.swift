@@ -45,13 +45,7 @@ struct CreditCache: ~Copyable {
   @inline(never)
   private mutating func reserveMore(_ id: MailboxID, _ gate: MailboxGate) -> SendResult {
     let share = listedCount < Self.listedMax ? gate.load().share : 1
-    switch gate.reserve(generation: id.generation, wanted: share) {
-    case .closed: return .closed
-    case .full: return .full
-    case .credits(let count):
-      if count > 1 { keep(id, count - 1) }
-      return .accepted
-    }
+    return gate.takeCredits(of: id, wanted: share) { keep(id, $0) }
   }
 
   /// Uses a credit that is kept for the mailbox.

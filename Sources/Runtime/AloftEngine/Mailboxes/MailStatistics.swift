@@ -52,22 +52,7 @@ extension MailboxID {
       loop.limits.report(
         "mailbox capacity",
         "a full mailbox rejects plain sends, and delays those with a timeout; refusals: \(after)")
-      if after >= half { loop.takeOverRefusals(self) }
+      if after >= half { loop.mailboxes.collectRejections(self) }
     }
-  }
-}
-
-extension EventLoop {
-  fileprivate func takeOverRefusals(_ id: MailboxID) {
-    guard let state = unsafe findMailbox(id) else { return }
-    let count = unsafe hot.pointee.mail.gates.refusals(id.slot).pointee
-      .exchange(0, ordering: .relaxed)
-    unsafe extras(id.slot, state).refusals += UInt64(count)
-  }
-
-  /// All refusals of the open mailbox in a slot.
-  func refusals(_ slot: UInt32) -> UInt64 {
-    let recent = unsafe hot.pointee.mail.gates.refusals(slot).pointee.load(ordering: .relaxed)
-    return unsafe UInt64(recent) + (hot.pointee.mail.extras[slot]?.refusals ?? 0)
   }
 }

@@ -5,6 +5,8 @@ public import AloftQueue
 @frozen
 @usableFromInline
 struct MailboxState {
+  typealias Pointer = UnsafeMutablePointer<MailboxState>
+
   /// Odd while the slot is in use.
   @usableFromInline var generation: UInt32
   @usableFromInline var flags: MailboxFlags

@@ -121,7 +121,7 @@ struct MailboxTable: ~Copyable {
   }
 
   /// Every slot in use; the body may remove.
-  func forEach(_ body: (UInt32, UnsafeMutablePointer<MailboxState>) -> Void) {
+  func forEachSlot(_ body: (UInt32, UnsafeMutablePointer<MailboxState>) -> Void) {
     var slot: UInt32 = 0
     while slot < untouched {
       let state = unsafe state(slot)

@@ -4,7 +4,7 @@ import AloftSystem
 
 /// Whose memory a thread's messages are of: each loop has a pool, and each other thread that makes
 /// messages gets one, which ends with the thread.
-enum MessageMemory {
+package enum MessageMemory {
   /// How often a loop gives back what it does not need, in ticks.
   static let trimPeriod: UInt64 = 1_000
   /// The number of pieces of receive memory that messages may hold of one loop at a time: 16 MiB
@@ -57,6 +57,16 @@ enum MessageMemory {
     MessagePool(source: source, arenaBytes: arenaBytes, arenasMax: arenasMax, keepsSpares: true)
   }
 
+  /// Allocates a message of `count` uninitialized bytes from the calling thread's pool.
+  @inline(__always)
+  package static func newMessage(count: Int) -> MessageBlock { current.allocate(count: count) }
+
+  /// Allocates a message with a copy of `bytes` from the calling thread's pool.
+  @inline(__always)
+  package static func newMessage(copying bytes: UnsafeRawBufferPointer) -> MessageBlock {
+    unsafe current.allocate(copying: bytes)
+  }
+
   /// The calling thread's pool.
   @inline(__always)
   static var current: MessagePool {
@@ -81,44 +91,5 @@ enum MessageMemory {
     let before = ThreadLocal.messagePool
     ThreadLocal.messagePool = pool
     return before
-  }
-}
-
-extension EventLoop {
-  /// Any thread: a message's memory with one reference and room for `count` bytes, which are not
-  /// initialised; of the calling loop's or thread's pool.
-  @inline(__always)
-  package static func newMessage(count: Int) -> MessageBlock {
-    MessageMemory.current.allocate(count: count)
-  }
-
-  /// Any thread: the same, with a copy of `bytes`.
-  @inline(__always)
-  package static func newMessage(copying bytes: UnsafeRawBufferPointer) -> MessageBlock {
-    unsafe MessageMemory.current.allocate(copying: bytes)
-  }
-
-  /// At the end of a turn: others' memory goes back to them, and what is not needed to the system.
-  @inline(__always)
-  func settleMessages(final: Bool) {
-    if unsafe hot.pointee.arena.isTaken { renewArena() }
-    messages.flush()
-    if final, unsafe hot.pointee.tick >= hot.pointee.nextTrim { trimMessages() }
-  }
-
-  @inline(never)
-  private func trimMessages() {
-    unsafe depths.step(hot)
-    messages.trim()
-    unsafe hot.pointee.nextTrim = unsafe hot.pointee.tick + MessageMemory.trimPeriod
-  }
-
-  /// For how long the loop may sleep, if memory is not to be kept for too long.
-  @inline(__always)
-  func boundedByTrim(_ sleep: Int64) -> Int64 {
-    messages.flush()
-    guard messages.hasExcess else { return sleep }
-    let period = Int64(MessageMemory.trimPeriod)
-    return sleep < 0 ? period : min(sleep, period)
   }
 }

@@ -41,7 +41,7 @@ package enum PausedMailboxes {
       return all[id]?.holders == 0 ? all.removeValue(forKey: id) : nil
     }
     for waiting in ended?.waiters ?? [] {
-      EventLoop.withMailboxLoop(waiting.id) { $0.await(waiting) }
+      EventLoop.withMailboxLoop(waiting.id) { $0.waitingSenders.add(waiting) }
     }
   }
 
@@ -53,6 +53,6 @@ package enum PausedMailboxes {
       if !late.isEmpty { all[id]?.waiters.removeAll { $0.deadline <= nowMs } }
       return late
     }
-    loop.callEach(late) { $1.finish(.timedOut) }
+    loop.workList.callEach(late) { $1.finish(.timedOut) }
   }
 }

@@ -103,8 +103,8 @@ package enum RemoteGateways {
     on loop: EventLoop
   ) {
     loop.preconditionOnLoop()
-    let state = unsafe loop.hot.pointee.mail.table.state(mailbox.slot)
-    unsafe loop.hot.pointee.ways.set(way, mailbox, state, for: node)
+    let state = unsafe loop.mailboxes.table.state(mailbox.slot)
+    unsafe loop.remoteWays.set(way, mailbox, state, for: node)
     unsafe limits.words[Int(node)].store(UInt64(messageMax), ordering: .relaxed)
     changeWays(to: node) { $0.append(mailbox) }
   }
@@ -112,8 +112,8 @@ package enum RemoteGateways {
   /// On the way's loop. Takes the way to `node` away, unless it is another one by now.
   package static func remove(_ mailbox: MailboxID, for node: UInt8, on loop: EventLoop) {
     loop.preconditionOnLoop()
-    unsafe loop.hot.pointee.ways.remove(mailbox, for: node)
-    changeWays(to: node) { $0.removeAll { $0 == mailbox || !EventLoop.isOpen($0) } }
+    loop.remoteWays.remove(mailbox, for: node)
+    changeWays(to: node) { $0.removeAll { $0 == mailbox || !MailboxAdmission.isOpen($0) } }
   }
 
   private static func changeWays(to node: UInt8, _ change: (inout [MailboxID]) -> Void) {
@@ -148,8 +148,7 @@ package enum RemoteGateways {
   /// The reference stays the caller's unless it is accepted.
   @inline(never)
   static func send(_ shared: MessageBlock, to id: MailboxID, priority: UInt8) -> SendResult {
-    let bytes = unsafe UnsafeRawBufferPointer(
-      start: shared.header.pointee.bytes, count: Int(shared.header.pointee.count))
+    let bytes = unsafe shared.payload
     let tag = unsafe shared.header.pointee.tag
     if PausedMailboxes.contains(id) { return .full }
     // A call needs more than its bytes, so it goes through the mailbox.
@@ -162,7 +161,7 @@ package enum RemoteGateways {
     guard let mailbox = mailbox(for: id.node), limit(below: bytes.count, for: id) == nil else {
       return .closed
     }
-    return EventLoop.trySend(shared, to: mailbox, priority: priority, for: id)
+    return MessageRouter.trySend(shared, to: mailbox, priority: priority, for: id)
   }
 
   /// The same with a copy.
@@ -175,8 +174,8 @@ package enum RemoteGateways {
     guard let mailbox = mailbox(for: id.node), limit(below: bytes.count, for: id) == nil else {
       return .closed
     }
-    let block = unsafe EventLoop.newMessage(copying: bytes)
-    let result = EventLoop.trySend(block, to: mailbox, priority: priority, for: id)
+    let block = unsafe MessageMemory.newMessage(copying: bytes)
+    let result = MessageRouter.trySend(block, to: mailbox, priority: priority, for: id)
     if result != .accepted { MessageBlock.release(block) }
     return result
   }
@@ -188,108 +187,38 @@ package enum RemoteGateways {
     _ priority: UInt8
   ) -> SendResult? {
     guard let loop = unsafe EventLoop.unretainedCurrent,
-      let way = unsafe loop._withUnsafeGuaranteedRef({ unsafe $0.hot.pointee.ways.find(id.node) })
+      let way = unsafe loop._withUnsafeGuaranteedRef({ unsafe $0.remoteWays.find(id.node) })
     else { return nil }
     return unsafe way._withUnsafeGuaranteedRef {
       unsafe $0.take(bytes, of: holder, tag: tag, to: id, priority: priority)
     }
   }
-}
 
-extension EventLoop {
-  /// Any thread: whether a mailbox takes messages. Of one on another node, only the way there is
-  /// known here.
-  package static func isReachable(_ id: MailboxID) -> Bool {
-    id.node == 0 ? isOpen(id) : RemoteGateways.mailbox(for: id.node).map(isOpen) ?? false
-  }
-
-  /// A message for another node has come to the loop where the way begins.
-  func deliverToWay(_ block: MessageBlock) {
+  /// Accepts a message for another node, on the loop where the way to that node begins.
+  static func deliver(_ block: MessageBlock, on loop: EventLoop) {
     let node = unsafe block.header.pointee.target.node
-    guard let mailbox = unsafe hot.pointee.ways.mailbox(node),
-      let state = unsafe findMailbox(mailbox)
+    guard let mailbox = loop.remoteWays.mailbox(node),
+      let state = unsafe loop.mailboxes.find(mailbox)
     else {
-      shutdown.noteCutOff(\.nodeMessages)
+      loop.shutdown.noteCutOff(\.nodeMessages)
       return MessageBlock.release(block)
     }
-    unsafe deliver(block, mailbox.slot, state)
+    unsafe loop.delivery.deliver(block, mailbox.slot, state)
   }
 
   /// Closes the mailbox of a way, and returns the number of its messages for the other node. The
   /// caller reports those, so they are released at once, and not as drops of this process.
-  package func closeWay(_ id: MailboxID) -> Int {
-    defer { closeMailbox(id) }
-    guard isRunning, let state = unsafe findMailbox(id) else { return 0 }
+  package static func close(_ id: MailboxID, on loop: EventLoop) -> Int {
+    defer { loop.mailboxes.close(id) }
+    guard loop.isRunning, let state = unsafe loop.mailboxes.find(id) else { return 0 }
     // This adds those that wait behind blocked senders.
-    closeMailbox(id, drain: true)
+    loop.mailboxes.close(id, drain: true)
     var count: Int = 0
     while let block: MessageBlock = unsafe state.pointee.queue.pop() {
       if unsafe block.header.pointee.target.node != 0 { count += 1 }
       MessageBlock.release(block)
     }
     return count
-  }
-
-  /// On this loop's thread: a copy of a message that came from elsewhere, for a mailbox of this
-  /// process.
-  @inline(__always)
-  package func deliver(
-    copying bytes: UnsafeRawBufferPointer, tag: UInt64, to id: MailboxID, priority: UInt8
-  ) -> SendResult {
-    guard let state = unsafe findMailbox(id), unsafe !state.pointee.flags.contains(.draining)
-    else { return unsafe deliverElsewhere(bytes, tag, id, priority) }
-    if unsafe state.pointee.flags.contains(.bounded) {
-      if unsafe state.pointee.flags.contains(.awaited) { return refused(id, .full) }
-      let gate = unsafe hot.pointee.mail.gates.gate(id.slot)
-      let result = unsafe hot.pointee.mail.creditCache.reserve(id, at: gate)
-      if result != .accepted { return refused(id, result) }
-    }
-    let block = messages.allocate(count: bytes.count)
-    if let start = bytes.baseAddress {
-      unsafe block.header.pointee.bytes.copyMemory(from: start, byteCount: bytes.count)
-    }
-    unsafe block.header.pointee.target = id
-    unsafe block.header.pointee.tag = tag
-    unsafe block.header.pointee.priority = priority
-    unsafe block.header.pointee.arrived = UInt32(truncatingIfNeeded: hot.pointee.tick)
-    unsafe enqueue(block, id.slot, state)
-    return .accepted
-  }
-
-  /// The same of a large one, which lies in a block and is not copied.
-  package func deliver(
-    _ bytes: UnsafeRawBufferPointer, of holder: MessageBlock, tag: UInt64, to id: MailboxID,
-    priority: UInt8
-  ) -> SendResult {
-    guard id.node == 0 else { return .closed }
-    MessageBlock.retain(holder)
-    let block = unsafe messages.allocate(slice: bytes, of: holder)
-    unsafe block.header.pointee.tag = tag
-    let result = Self.send(block, to: id, priority: priority)
-    if result != .accepted { MessageBlock.release(block) }
-    return result
-  }
-
-  @inline(never)
-  private func refused(_ id: MailboxID, _ result: SendResult) -> SendResult {
-    if result == .full { id.countRefusals() }
-    return result
-  }
-
-  @inline(never)
-  private func deliverElsewhere(
-    _ bytes: UnsafeRawBufferPointer, _ tag: UInt64, _ id: MailboxID, _ priority: UInt8
-  ) -> SendResult {
-    // Nothing goes from node to node in more than one hop.
-    guard id.node == 0, id.loop != number else { return .closed }
-    let block = messages.allocate(count: bytes.count)
-    if let start = bytes.baseAddress {
-      unsafe block.header.pointee.bytes.copyMemory(from: start, byteCount: bytes.count)
-    }
-    unsafe block.header.pointee.tag = tag
-    let result = Self.send(block, to: id, priority: priority)
-    if result != .accepted { MessageBlock.release(block) }
-    return result
   }
 }
 

@@ -75,7 +75,7 @@ package final class RoomWait: Sendable {
       }
     }
     for id in bounded {
-      EventLoop.awaitRoom(in: id, withinMilliseconds: wait.limit) { outcome in
+      WaitingSenders.awaitCapacity(in: id, withinMilliseconds: wait.limit) { outcome in
         wait.answer(outcome == .timedOut ? .timedOut : .accepted)
       }
     }

@@ -3,109 +3,138 @@ package import AloftQueue
 import AloftRegistry
 import Synchronization
 
-/// To all members of a group: each event loop gets one entry in its inbox for all of its members,
-/// so a broadcast costs other loops no more room than a message to one of them.
 extension Names {
-  /// Sends to all members as they stand at this moment; the answer is how many accepted it, of how
-  /// many. A connection of another loop accepts with its loop; whether its queue had room is known
-  /// when the loop comes to it. A connection that misses it is reset, unless it skips.
-  /// - Parameter completion: told once how many got it, of how many, by the thread that knows last.
-  /// - Parameter isPromised: the caller has waited for room for this very message.
+  /// Sends to all present members of a group, and returns how many of them accepted the message.
+  ///
+  /// A connection of another loop accepts when that loop does. If its queue turns out to be full,
+  /// it is reset, unless it skips messages. `isPromised` means that the caller has waited for
+  /// capacity for this very message. `completion` gets the final counts, on any thread.
   package func broadcast(
     _ message: consuming Message, to group: NameKey, priority: UInt8 = 1, isPromised: Bool = false,
     completion: (@Sendable (_ reached: Int, _ members: Int) -> Void)? = nil
   ) -> (accepted: Int, members: Int) {
-    let message = message
-    let tally = completion.map { BroadcastTally($0) }
-    let counts =
-      section { directory in
-        directory.withMembers(of: group) {
-          broadcast(message, to: $0, priority, tally, in: group, isPromised: isPromised)
-        }
-      } ?? (accepted: 0, members: 0)
-    tally?.finish(members: counts.members)
-    return counts
-  }
-
-  private func broadcast(
-    _ message: borrowing Message, to members: GroupMembers, _ priority: UInt8,
-    _ tally: BroadcastTally?, in group: NameKey, isPromised: Bool
-  ) -> (accepted: Int, members: Int) {
-    let own = EventLoop.current?.number
-    var accepted = 0
-    var hasPlace: Bool? = isPromised ? true : nil
-    var parcels: [Int: Parcel] = [:]
-    func post(_ number: Int) {
-      guard let parcel = parcels.removeValue(forKey: number) else { return }
-      tally?.expect()
-      let result: SendResult = EventLoop.post(parcel, to: number)
-      if result == .accepted {
-        accepted += parcel.postedCount
-      } else {
-        if result == .busy {
-          _ = EventLoop.withExistingLoop(number) { $0.missed(parcel.connections) }
-        }
-        parcel.giveBack()
-        tally?.add(reached: 0)
+    let tally: BroadcastTally? = completion.map { BroadcastTally($0) }
+    var broadcast = GroupBroadcast(
+      names: self, group: group, message: message, priority: priority, tally: tally,
+      hasPromise: isPromised ? true : nil)
+    let members: Int? = section { directory in
+      directory.withMembers(of: group) { members in
+        broadcast.send(to: members.byLoop)
+        return members.count
       }
     }
-    members.forEach { target in
-      guard let number = target.loop, number != own else {
-        let result: RouteResult =
-          target.kind == .connection
-          ? write(message.share(), to: ConnectionID(rawValue: target.rawValue), isOffer: true)
-          : send(message.share(), toAny: target, priority: priority)
-        if result == .accepted {
-          accepted += 1
-          tally?.count(1)
-        } else if result == .full {
-          accepted += keep(message, for: target, in: group, priority, tally, &hasPlace)
-        }
-        return
-      }
-      if target.isMailbox {
-        let result = EventLoop.reservePlace(MailboxID(rawValue: target.rawValue))
-        if result == .full {
-          accepted += keep(message, for: target, in: group, priority, tally, &hasPlace)
-        }
-        guard result == .accepted else { return }
-      }
-      let parcel =
-        parcels[number] ?? Parcel(message.share(), priority: priority, tally: tally)
-      parcel.targets.append(target)
-      parcels[number] = parcel
+    tally?.finish(members: members ?? 0)
+    return (broadcast.accepted, members ?? 0)
+  }
+}
+
+/// One broadcast on its sender. Each other loop gets one `Parcel`, which refers to the group's list
+/// of that loop's members. The sender serves its own loop's members last, while the others work.
+private struct GroupBroadcast: ~Copyable {
+  /// From this many members on, a sending loop flushes a parcel at once, so that the other loop can
+  /// begin. Smaller parcels are batched like other messages.
+  private static var flushedMin: Int { 64 }
+
+  let names: Names
+  let group: NameKey
+  let message: Message
+  let priority: UInt8
+  let tally: BroadcastTally?
+  /// Whether full mailboxes keep the message. Nil until the first one is found.
+  var hasPromise: Bool?
+  var accepted: Int = 0
+
+  mutating func send(to members: MembersByLoop) {
+    let sender: EventLoop? = .current
+    for share in members.shares {
+      guard let number: Int = share.loop, number != sender?.number else { continue }
+      _ = EventLoop.withExistingLoop(number) { post(share, to: $0, from: sender) }
     }
-    for number in parcels.keys.sorted() { post(number) }
-    return (accepted, members.count)
+    for share in members.shares where share.loop == nil || share.loop == sender?.number {
+      for target in share.targets { send(to: target) }
+    }
   }
 
-  /// For a member that is full. Returns 1 if the message waits for it, because room was promised.
-  @inline(never)
-  private func keep(
-    _ message: borrowing Message, for target: Target, in group: NameKey, _ priority: UInt8,
-    _ tally: BroadcastTally?, _ hasPlace: inout Bool?
-  ) -> Int {
-    if target.isMailbox {
-      if hasPlace == nil {
-        let fingerprint: UInt = directory.fingerprint(group: group)
-        hasPlace = pacedGroups.takePlace(in: fingerprint, atMs: loops[0].nowMs)
-      }
-      guard hasPlace == true, target.loop != nil else {
-        // A caller that has passed a completion learns of the members that were missed.
-        guard tally == nil else { return 0 }
-        loops[0].limits.report(
-          "capacity", "a full mailbox has missed a broadcast; one with a timeout would have waited")
-        return 0
-      }
-      let id = MailboxID(rawValue: target.rawValue)
-      guard EventLoop.sendPromised(message.share(), to: id, priority) else { return 0 }
+  private mutating func post(
+    _ share: MembersByLoop.Share, to loop: EventLoop, from sender: EventLoop?
+  ) {
+    let buffer: SendBuffers.Buffer? = unsafe sender?.sendBuffers.find(loop.number)
+    let parcel = Parcel(message.share(), priority: priority, tally: tally)
+    parcel.targets = share.targets
+    if share.hasMailboxes {
+      // A drain must wait for this sender, or the sender must find the gate closed. A thread is
+      // already marked as using the loop, and needs only the fence.
+      if let buffer = unsafe buffer { unsafe sender?.sendBuffers.register(buffer) }
+      atomicMemoryFence(ordering: .sequentiallyConsistent)
+      parcel.targets = admitted(share.targets)
+    }
+    tally?.expect()
+    let result: SendResult = parcel.post(to: loop)
+    if result == .accepted {
+      accepted += parcel.postedCount
+      guard let buffer = unsafe buffer, share.targets.count >= Self.flushedMin else { return }
+      unsafe sender?.sendBuffers.flush(buffer)
     } else {
-      let id = ConnectionID(rawValue: target.rawValue)
-      let isKept: Bool? = EventLoop.current?.keepOrReset(id, message.block, isBroadcast: true)
-      guard isKept == true else { return 0 }
+      if result == .busy { loop.rejectedWrites.noteMissed(parcel.connections) }
+      parcel.returnCredits()
+      tally?.add(reached: 0)
     }
+  }
+
+  /// Takes a place in each mailbox. The list is copied only if a mailbox is closed or full.
+  private mutating func admitted(_ targets: [Target]) -> [Target] {
+    var rest: [Target]?
+    for index in targets.indices {
+      let target: Target = targets[index]
+      let id = MailboxID(rawValue: target.word)
+      let result: SendResult = target.isMailbox ? MailboxAdmission.admit(id) : .accepted
+      if result == .accepted {
+        rest?.append(target)
+        continue
+      }
+      if rest == nil { rest = Array(targets[..<index]) }
+      guard result == .full else { continue }
+      id.countRefusals()
+      keep(for: target)
+    }
+    return rest ?? targets
+  }
+
+  /// Sends to a member on the sender's own loop, or on another node.
+  private mutating func send(to target: Target) {
+    let result: RouteResult =
+      target.kind == .connection
+      ? names.write(message.share(), to: ConnectionID(rawValue: target.rawValue), isOffer: true)
+      : names.send(message.share(), toAny: target, priority: priority)
+    if result == .accepted { countAccepted() } else if result == .full { keep(for: target) }
+  }
+
+  private mutating func countAccepted() {
+    accepted += 1
     tally?.count(1)
-    return 1
+  }
+
+  /// Lets the message wait for a full member, if the sender was promised capacity.
+  @inline(never)
+  private mutating func keep(for target: Target) {
+    guard target.isMailbox else {
+      let id = ConnectionID(rawValue: target.rawValue)
+      let writes: RejectedWrites? = EventLoop.current?.rejectedWrites
+      if writes?.keepOrReset(id, message.block, isBroadcast: true) == true { countAccepted() }
+      return
+    }
+    if hasPromise == nil {
+      let fingerprint: UInt = names.directory.fingerprint(group: group)
+      hasPromise = names.pacedGroups.takePlace(in: fingerprint, atMs: names.loops[0].nowMs)
+    }
+    if hasPromise == true, target.loop != nil {
+      let id = MailboxID(rawValue: target.rawValue)
+      if WaitingSenders.sendPromised(message.share(), to: id, priority) { countAccepted() }
+    } else if tally == nil {
+      // A caller with a completion learns from the counts that members were missed.
+      names.loops[0].limits.report(
+        "capacity", "a full mailbox has missed a broadcast; one with a timeout would have waited")
+    }
   }
 }
 

@@ -75,7 +75,7 @@ extension Names {
     let target = Target(word: word)
     if target.isMailbox {
       return RouteResult(
-        EventLoop.send(message, to: MailboxID(rawValue: target.rawValue), priority: priority))
+        MessageRouter.send(message, to: MailboxID(rawValue: target.rawValue), priority: priority))
     }
     let resolved = target.kind == .record ? findWatched(.name(name)) : target
     return send(message, toAny: resolved, priority: priority)
@@ -101,7 +101,7 @@ extension Names {
     switch target.kind {
     case .mailbox:
       return RouteResult(
-        EventLoop.send(message, to: MailboxID(rawValue: target.rawValue), priority: priority))
+        MessageRouter.send(message, to: MailboxID(rawValue: target.rawValue), priority: priority))
     case .connection:
       return write(message, to: ConnectionID(rawValue: target.rawValue))
     case .word, .record:
@@ -115,7 +115,7 @@ extension Names {
     copying bytes: UnsafeRawBufferPointer, to target: Target, priority: UInt8
   ) -> RouteResult {
     guard target.isMailbox else {
-      let message = Message(adopting: unsafe EventLoop.newMessage(copying: bytes))
+      let message = Message(adopting: unsafe MessageMemory.newMessage(copying: bytes))
       return send(message, toAny: target, priority: priority)
     }
     let id = MailboxID(rawValue: target.rawValue)
@@ -129,7 +129,7 @@ extension Names {
   ) -> RouteResult {
     if let target, target.isMailbox {
       let id = MailboxID(rawValue: target.rawValue)
-      return RouteResult(EventLoop.send(block, to: id, priority: priority))
+      return RouteResult(MessageRouter.send(block, to: id, priority: priority))
     }
     return share(block) { send($0, toAny: target, priority: priority) }
   }
@@ -158,7 +158,7 @@ extension Names {
         let target = unsafe targets[place]
         if target.isMailbox {
           let id = MailboxID(rawValue: target.rawValue)
-          done(RouteResult(EventLoop.send(message(place), to: id, priority: priority)))
+          done(RouteResult(MessageRouter.send(message(place), to: id, priority: priority)))
         } else {
           let target = target.word == 0 ? nil : unsafe find(keys[place])
           done(send(message(place), toAny: target, priority: priority))
@@ -176,7 +176,7 @@ extension Names {
       // 0 is nobody: a record without an address.
       unsafe targets[place] = target ?? Target(word: 0)
     }
-    unsafe EventLoop.prefetch(UnsafeBufferPointer(rebasing: targets[..<keys.count]))
+    unsafe Self.prefetch(UnsafeBufferPointer(rebasing: targets[..<keys.count]))
   }
 
   /// A connection is written to on its own loop: at once here, from elsewhere when the loop comes
@@ -188,21 +188,22 @@ extension Names {
     guard let loop = elsewhere(.connection(id.rawValue)) else {
       guard let owner = unsafe LoopTable.owner(of: id) else { return .closed }
       return unsafe owner._withUnsafeGuaranteedRef { loop in
-        let result = unsafe message.withUnsafeBytes { unsafe loop.write(id, $0) }
+        let result = unsafe message.withUnsafeBytes { unsafe loop.writer.write(id, $0) }
         switch result {
         case .accepted: return .accepted
         case .wouldBlock:
           if isOffer { return .full }
-          return loop.keepOrReset(id, message.block, isBroadcast: false) ? .accepted : .full
+          return loop.rejectedWrites.keepOrReset(id, message.block, isBroadcast: false)
+            ? .accepted : .full
         case .closed: return .closed
         }
       }
     }
     let parcel = Parcel(message, priority: 1, tally: nil, isBroadcast: false)
     parcel.targets = [.connection(id.rawValue)]
-    let result: SendResult = EventLoop.post(parcel, to: loop.number)
-    if result == .busy, !isOffer { _ = EventLoop.withExistingLoop(loop.number) { $0.missed([id]) } }
-    return RouteResult(result)
+    let result: SendResult? = EventLoop.withExistingLoop(loop.number) { parcel.post(to: $0) }
+    if result == .busy, !isOffer { loop.rejectedWrites.noteMissed([id]) }
+    return RouteResult(result ?? .closed)
   }
 
   // MARK: Groups
@@ -250,7 +251,7 @@ extension Names {
   private func offer(_ block: MessageBlock, to target: Target, _ priority: UInt8) -> RouteResult {
     if target.isMailbox {
       return RouteResult(
-        EventLoop.send(block, to: MailboxID(rawValue: target.rawValue), priority: priority))
+        MessageRouter.send(block, to: MailboxID(rawValue: target.rawValue), priority: priority))
     }
     guard target.kind == .connection else { return .unknown }
     MessageBlock.retain(block)
@@ -267,7 +268,7 @@ extension Names {
     // Most of the time the first one takes it, and the only reference is handed on.
     if let first = pick(group, policy), first.isMailbox {
       let id = MailboxID(rawValue: first.rawValue)
-      if EventLoop.send(block, to: id, priority: priority) == .accepted { return .accepted }
+      if MessageRouter.send(block, to: id, priority: priority) == .accepted { return .accepted }
     }
     return share(block) { send($0, toOneOf: group, policy, priority: priority) }
   }
@@ -290,7 +291,7 @@ extension Names {
         try directory.join(group: group, member)
         if member.kind == .mailbox {
           let id = MailboxID(rawValue: member.rawValue)
-          EventLoop.withMailboxLoop(id) { $0.measureMailbox(id) }
+          EventLoop.withMailboxLoop(id) { $0.mailboxes.measure(id) }
         }
         return
       }
@@ -320,7 +321,7 @@ extension Names {
     var least = Int.max
     for step in 0..<min(count, Self.lookedAtMax) {
       let place = first + step < count ? first + step : first + step - count
-      let queued = EventLoop.queuedHint(members[place])
+      let queued = Self.queuedHint(members[place])
       if queued < least {
         least = queued
         best = members[place]
@@ -332,18 +333,18 @@ extension Names {
   private static let lookedAtMax = 8
 }
 
-extension EventLoop {
+extension Names {
   /// Any thread: asks for the mailboxes that are about to be sent to. One after the other each
   /// would be waited for.
   static func prefetch(_ targets: UnsafeBufferPointer<Target>) {
-    guard let loop = unsafe unretainedCurrent else { return }
+    guard let loop = unsafe EventLoop.unretainedCurrent else { return }
     unsafe loop._withUnsafeGuaranteedRef { loop in
       for place in 0..<targets.count {
         let target = unsafe targets[place]
         guard target.isMailbox else { continue }
         let id = MailboxID(rawValue: target.rawValue)
         if id.loop == loop.number {
-          unsafe loop.hot.pointee.mail.table.prefetch(id)
+          loop.mailboxes.table.prefetch(id)
         } else {
           MailboxGates.prefetch(id)
         }
@@ -358,29 +359,20 @@ extension EventLoop {
     case .connection:
       let id = ConnectionID(rawValue: target.rawValue)
       guard let loop = unsafe LoopTable.owner(of: id) else { return .max - 1 }
-      return unsafe loop._withUnsafeGuaranteedRef { $0.queuedBytes(id) }
+      return unsafe loop._withUnsafeGuaranteedRef { $0.writer.queuedBytes(id) }
     case .word, .record: return .max
     }
   }
-}
 
-extension EventLoop {
   /// Any thread: about how many messages wait for a mailbox; nil when it has ended. On its own loop
   /// exact; from elsewhere as its loop last published it, which it does for members of groups.
   static func queuedHint(_ id: MailboxID) -> Int? {
-    if let loop = unsafe unretainedOwner(of: id) {
+    if let loop = unsafe EventLoop.unretainedOwner(of: id) {
       return unsafe loop._withUnsafeGuaranteedRef { loop in
-        unsafe loop.findMailbox(id)?.pointee.queue.depth
+        unsafe loop.mailboxes.find(id)?.pointee.queue.depth
       }
     }
-    guard isOpen(id), let place = MailboxGates.place(id) else { return nil }
+    guard MailboxAdmission.isOpen(id), let place = MailboxGates.place(id) else { return nil }
     return Int(place.depth)
-  }
-
-  /// On the mailbox's loop: publishes from now on how many messages wait.
-  func measureMailbox(_ id: MailboxID) {
-    guard let state = unsafe findMailbox(id) else { return }
-    unsafe state.pointee.flags.insert(.measured)
-    unsafe depths.publish(id.slot, hot)
   }
 }

@@ -15,7 +15,7 @@ package final class LoopWatch: Watch, @unchecked Sendable {
 
   // One job is under way at a time, so it need not be refused.
   override package func wake() {
-    loop.executeUnrefused { self.loop.callEach(self.takeReady()) { self.deliver($1) } }
+    loop.executeUnrefused { self.loop.workList.callEach(self.takeReady()) { self.deliver($1) } }
   }
 
   override package func report(_ change: NameChange) { body(change) }

@@ -33,8 +33,8 @@ package final class Names: DirectoryHost, @unchecked Sendable {
     directory.attach(self)
     for loop in loops {
       // The loops run no longer than whoever keeps this.
-      loop.addMailboxClosedHook { [unowned self] id, _ in end(.mailbox(id.rawValue)) }
-      loop.addConnectionClosedHook { [unowned self] id in end(id) }
+      loop.mailboxes.addClosedHook { [unowned self] id, _ in end(.mailbox(id.rawValue)) }
+      loop.closeReports.addNameHook { [unowned self] id in end(id) }
     }
   }
 
@@ -48,7 +48,7 @@ package final class Names: DirectoryHost, @unchecked Sendable {
 
   override package func arrangeEnd(of owner: Target) -> Bool {
     switch owner.kind {
-    case .mailbox: EventLoop.watchMailbox(MailboxID(rawValue: owner.rawValue))
+    case .mailbox: MailboxAdmission.watch(MailboxID(rawValue: owner.rawValue))
     case .connection: markNamed(ConnectionID(rawValue: owner.rawValue))
     case .word, .record: true
     }
@@ -57,12 +57,12 @@ package final class Names: DirectoryHost, @unchecked Sendable {
   override package func isAlive(_ owner: Target) -> Bool {
     switch owner.kind {
     case .mailbox:
-      return EventLoop.isOpen(MailboxID(rawValue: owner.rawValue))
+      return MailboxAdmission.isOpen(MailboxID(rawValue: owner.rawValue))
     case .connection:
       // Elsewhere there is no telling; its own loop finds out when it binds the name.
       let id = ConnectionID(rawValue: owner.rawValue)
       guard let loop = unsafe LoopTable.owner(of: id) else { return true }
-      return unsafe loop._withUnsafeGuaranteedRef { $0.isAlive(id) }
+      return unsafe loop._withUnsafeGuaranteedRef { $0.connections.isAlive(id) }
     case .word, .record:
       return true
     }
@@ -70,7 +70,7 @@ package final class Names: DirectoryHost, @unchecked Sendable {
 
   private func markNamed(_ id: ConnectionID) -> Bool {
     guard let loop = unsafe LoopTable.owner(of: id) else { return false }
-    return unsafe loop._withUnsafeGuaranteedRef { $0.markNamed(id) }
+    return unsafe loop._withUnsafeGuaranteedRef { $0.connections.mark(id, as: .named) }
   }
 
   private func end(_ owner: Target) {
@@ -83,7 +83,7 @@ package final class Names: DirectoryHost, @unchecked Sendable {
     let owner: Target = .connection(id.rawValue)
     let keys: [UInt] = section { $0.endListingKeys(owner) }
     unsafe LoopTable.owner(of: id)?._withUnsafeGuaranteedRef {
-      unsafe $0.hot.pointee.formerKeys[id, default: []] += keys
+      $0.closeReports.addFormerKeys(keys, of: id)
     }
     observed?.ended(owner)
   }
@@ -93,12 +93,9 @@ package final class Names: DirectoryHost, @unchecked Sendable {
   func takeFormerKey(_ fingerprint: UInt, of owner: Target) -> Bool {
     let id = ConnectionID(rawValue: owner.rawValue)
     guard owner.kind == .connection, let loop = unsafe LoopTable.owner(of: id) else { return false }
-    let hot = unsafe loop._withUnsafeGuaranteedRef { unsafe $0.hot }
-    guard let index = unsafe hot.pointee.formerKeys[id]?.lastIndex(of: fingerprint) else {
-      return false
+    return unsafe loop._withUnsafeGuaranteedRef {
+      $0.closeReports.takeFormerKey(fingerprint, of: id)
     }
-    unsafe hot.pointee.formerKeys[id]?.remove(at: index)
-    return true
   }
 
   // MARK: The observer
@@ -122,7 +119,7 @@ package final class Names: DirectoryHost, @unchecked Sendable {
   func section<Value, Failure: Error>(
     _ body: (Directory) throws(Failure) -> Value
   ) throws(Failure) -> Value {
-    try EventLoop.withEpoch { () throws(Failure) in try body(directory) }
+    try EpochSections.withEpoch { () throws(Failure) in try body(directory) }
   }
 
   // MARK: Targets
@@ -150,23 +147,5 @@ package final class Names: DirectoryHost, @unchecked Sendable {
     let id = ConnectionID(rawValue: target.rawValue)
     if unsafe LoopTable.owner(of: id) != nil { return nil }
     return loops.first { $0.number == id.loop }
-  }
-}
-
-/// Ends of connections that have names.
-extension EventLoop {
-  /// Has `hook` called on this loop at the end of every connection of this loop that has names,
-  /// before its peer or its handler knows. Before the loop starts, or on its thread.
-  package func addConnectionClosedHook(_ hook: @escaping (ConnectionID) -> Void) {
-    unsafe hot.pointee.connectionClosedHooks.append(hook)
-  }
-
-  /// False when the connection has ended.
-  func markNamed(_ id: ConnectionID) -> Bool {
-    guard let state = unsafe find(id), unsafe state.pointee.phase != .free,
-      unsafe state.pointee.phase != .dead
-    else { return false }
-    unsafe state.pointee.flags.insert(.named)
-    return true
   }
 }

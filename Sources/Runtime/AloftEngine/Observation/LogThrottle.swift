@@ -46,7 +46,7 @@ final class LogThrottle<Key: Hashable & Sendable, Summary: Sendable>: Sendable {
     }
     guard let waitMs else { return }
     guard waitMs > 0 else { return writeSummary(of: key, nowMs: nowMs) }
-    let timer: TimerID? = loop?.startTimer(afterMilliseconds: waitMs) { [self] in
+    let timer: TimerID? = loop?.timers.start(afterMilliseconds: waitMs) { [self] in
       writeSummary(of: key, nowMs: nowMs + waitMs)
     }
     if timer == nil { entries.withLock { $0[key]?.hasTimer = false } }

@@ -22,7 +22,7 @@ struct LoopCensus: Sendable {
       guard census.step(on: loop) else { return census.proceed(on: loop, then: done) }
       for index in census.connections.items.indices {
         let id = ConnectionID(rawValue: census.connections.items[index].id)
-        census.connections.items[index].peer = loop.name(of: id, peer: true)
+        census.connections.items[index].peer = loop.connections.address(of: id, peer: true)
       }
       loop.notes.pools.refresh()
       done.complete(census)
@@ -31,8 +31,8 @@ struct LoopCensus: Sendable {
 
   /// Returns whether that was the last one.
   private mutating func step(on loop: EventLoop) -> Bool {
-    let connectionsEnd: Int = unsafe loop.hot.pointee.table.slotsEnd
-    let mailboxesEnd = Int(unsafe loop.hot.pointee.mail.table.untouched)
+    let connectionsEnd: Int = loop.connections.table.slotsEnd
+    let mailboxesEnd = Int(loop.mailboxes.table.untouched)
     let slots: Range<Int> = nextSlot..<nextSlot + Self.slotsPerStep
     for slot in slots.clamped(to: 0..<connectionsEnd) { countConnection(UInt32(slot), of: loop) }
     for slot in slots.clamped(to: 0..<mailboxesEnd) { countMailbox(UInt32(slot), of: loop) }
@@ -41,10 +41,10 @@ struct LoopCensus: Sendable {
   }
 
   private mutating func countConnection(_ slot: UInt32, of loop: EventLoop) {
-    guard let state: ConnectionState = unsafe loop.hot.pointee.table.find(slot)?.pointee,
+    guard let state: ConnectionState = unsafe loop.connections.table.find(slot)?.pointee,
       state.phase == .open || state.phase == .closing, state.queued > 0 || state.isPaused
     else { return }
-    let id: ConnectionID = loop.id(slot, state.generation)
+    let id = ConnectionID(loop: loop.number, slot: slot, generation: state.generation)
     let queued: Int = Int(state.queued) + loop.outputReserve.bytes(of: id)
     queuedBytes += queued
     if state.isPaused { pausedConnections += 1 }
@@ -54,15 +54,16 @@ struct LoopCensus: Sendable {
   }
 
   private mutating func countMailbox(_ slot: UInt32, of loop: EventLoop) {
-    let state: UnsafeMutablePointer<MailboxState> = unsafe loop.hot.pointee.mail.table.state(slot)
+    let state: UnsafeMutablePointer<MailboxState> = unsafe loop.mailboxes.table.state(slot)
     let depth: Int = unsafe state.pointee.generation == 0 ? 0 : state.pointee.queue.depth
-    unsafe loop.depths.publish(slot, loop.hot)
+    loop.depths.publish(slot, loop.mailboxes)
     guard depth > 0 else { return }
     waitingMessages += depth
-    let id: MailboxID = unsafe loop.mailboxID(slot, state)
+    let id: MailboxID = unsafe loop.mailboxes.id(slot, state)
     mailboxes.offer(depth) {
       .init(
-        id: id.rawValue, loop: loop.position, depth: depth, statistics: loop.mailboxStatistics(id))
+        id: id.rawValue, loop: loop.position, depth: depth,
+        statistics: loop.mailboxes.statistics(id))
     }
   }
 

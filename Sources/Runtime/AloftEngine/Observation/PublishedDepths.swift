@@ -19,22 +19,22 @@ struct PublishedDepths: ~Copyable {
   func noteServed(depth: Int) { served.store(depth, ordering: .relaxed) }
 
   /// On the loop.
-  func step(_ hot: UnsafeMutablePointer<HotState>) {
-    let count: UInt32 = unsafe hot.pointee.mail.table.untouched
+  func step(_ mailboxes: Mailboxes) {
+    let count: UInt32 = mailboxes.table.untouched
     var slot: UInt32 = nextSlot.load(ordering: .relaxed)
     let end: UInt32 = min(count, slot + Self.slotsPerStep)
     while slot < end {
-      unsafe publish(slot, hot)
+      publish(slot, mailboxes)
       slot += 1
     }
     nextSlot.store(end == count ? 0 : end, ordering: .relaxed)
   }
 
   /// On the loop. Senders read the word's cache line, so it is written only if it changes.
-  func publish(_ slot: UInt32, _ hot: UnsafeMutablePointer<HotState>) {
-    let state: UnsafeMutablePointer<MailboxState> = unsafe hot.pointee.mail.table.state(slot)
+  func publish(_ slot: UInt32, _ mailboxes: Mailboxes) {
+    let state: UnsafeMutablePointer<MailboxState> = unsafe mailboxes.table.state(slot)
     let load = unsafe UInt32(truncatingIfNeeded: state.pointee.queue.load)
-    let word: UnsafeMutablePointer<Atomic<UInt32>> = unsafe hot.pointee.mail.gates.depth(slot)
+    let word: UnsafeMutablePointer<Atomic<UInt32>> = unsafe mailboxes.gates.depth(slot)
     if unsafe word.pointee.load(ordering: .relaxed) != load {
       unsafe word.pointee.store(load, ordering: .relaxed)
     }

@@ -33,7 +33,7 @@ package final class SnapshotRequest: Sendable {
   ) {
     let request = SnapshotRequest(names, Promise(ended: .init(names, answered: []), receive))
     for loop in names.loops {
-      if loop.isStalled {
+      if isInStall(loop) {
         request.note(loop, hasAnswered: false)
       } else if let lastMs: UInt64 = loop.notes.censuses.lastMs, loop.nowMs < lastMs + reusingMs {
         request.note(loop, hasAnswered: true)
@@ -88,15 +88,6 @@ package final class SnapshotRequest: Sendable {
   }
 }
 
-extension EventLoop {
-  /// Any thread: whether it is still in the turn that was last reported as a stall.
-  fileprivate var isStalled: Bool {
-    let stalls: LoopNotes.Stalls = notes.stalls.value
-    let turns: UInt64 = statistics.turns.load(ordering: .relaxed)
-    return stalls.last != nil && stalls.turns == turns && activity.isInTurn
-  }
-}
-
 extension RuntimeSnapshot {
   /// Any thread: puts together what the loops have published.
   fileprivate init(_ names: Names, answered: Set<Int>) {
@@ -137,7 +128,7 @@ extension RuntimeSnapshot.Worker {
 
 extension RuntimeSnapshot.Loop {
   fileprivate init(_ loop: EventLoop, _ census: LoopCensus, hasAnswered: Bool) {
-    let isStalled: Bool = loop.isStalled
+    let isStalled: Bool = isInStall(loop)
     let stalls: LoopNotes.Stalls = loop.notes.stalls.value
     let closed: UInt64 = loop.mailStatistics.closed.load(ordering: .relaxed)
     let opened: UInt64 = loop.mailStatistics.opened.load(ordering: .relaxed)
@@ -147,7 +138,14 @@ extension RuntimeSnapshot.Loop {
       statistics: Statistics(of: [loop]), pausedConnections: census.pausedConnections,
       queuedBytes: census.queuedBytes, mailboxes: Int(opened.saturatingMinus(closed)),
       waitingMessages: census.waitingMessages,
-      inboxDepth: loop.inbox.depth + loop.threadLaneDepth,
+      inboxDepth: loop.transport.rings.depth + loop.threadLanes.depth,
       restarts: loop.notes.restarts.value.count)
   }
+}
+
+/// Any thread: whether a loop is still in the turn that was last reported as a stall.
+private func isInStall(_ loop: EventLoop) -> Bool {
+  let stalls: LoopNotes.Stalls = loop.notes.stalls.value
+  let turns: UInt64 = loop.statistics.turns.load(ordering: .relaxed)
+  return stalls.last != nil && stalls.turns == turns && loop.activity.isInTurn
 }

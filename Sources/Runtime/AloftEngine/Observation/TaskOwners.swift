@@ -32,7 +32,7 @@ package struct TaskOwners: ~Copyable {
 
   /// Any thread: the loop's present call, with its owner if it is a task that has one.
   func resolve(_ call: LoopCall) -> LoopCall {
-    let task: UInt = words.memory.loadRelaxed(Self.runningIndex) & ~EventLoop.Tag.mask
+    let task: UInt = words.memory.loadRelaxed(Self.runningIndex) & ~ItemTag.mask
     guard call.isTask, words.memory.loadRelaxed(index(of: task)) == task else { return call }
     return LoopCall(taskCausedBy: UInt64(words.memory.loadRelaxed(index(of: task) &+ 1)))
   }

@@ -35,9 +35,9 @@ extension PoolCoordinator {
     let hold = unsafe Unmanaged.passRetained(self)
     let current: EventLoop? = EventLoop.current
     access.beginGrant()
-    current?.beginHandOver()
+    current?.scheduler.beginHandOver()
     waiter.grantedDirectly(lease.rawValue)
-    current?.endHandOver()
+    current?.scheduler.endHandOver()
     access.endGrant()
     unsafe hold.release()
     return true

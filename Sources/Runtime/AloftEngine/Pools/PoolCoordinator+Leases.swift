@@ -78,7 +78,7 @@ extension PoolCoordinator {
       let idle = (0..<home.slots).filter { home.table.core.observe($0).isIdle }
       home.core.fetch(idle, into: &home.state.actions)
       let again = { home.isSharingKept.store(false, ordering: .relaxed) }
-      if home.loop.startTimer(afterMilliseconds: 10, again) == nil { again() }
+      if home.loop.timers.start(afterMilliseconds: 10, again) == nil { again() }
     }
   }
 
@@ -120,9 +120,9 @@ extension PoolCoordinator {
       _ = self?.giveBack(lease, .reclaimed)
     }
     switch borrower {
-    case .mailbox(let id): EventLoop.monitor(id, watch)
-    case .connection(let id): EventLoop.monitor(id, watch)
-    case .loop(let loop): loop.monitorEnd(watch)
+    case .mailbox(let id): EndWatch.monitor(id, watch)
+    case .connection(let id): EndWatch.monitor(id, watch)
+    case .loop(let loop): EndWatch.monitor(loop, watch)
     }
     return true
   }

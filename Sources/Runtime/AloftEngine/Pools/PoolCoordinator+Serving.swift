@@ -120,9 +120,9 @@ extension PoolCoordinator {
     let lease = LeaseHandle(pool: number, slot: slot, generation: table.core.lend(slot).generation)
     let waiter = answer(id)
     guard isHere else { return waiter.granted(lease.rawValue) }
-    loop.beginHandOver()
+    loop.scheduler.beginHandOver()
     calling(.leased) { waiter.granted(lease.rawValue) }
-    loop.endHandOver()
+    loop.scheduler.endHandOver()
     state.budget.count(on: loop)
   }
 
@@ -247,11 +247,11 @@ extension PoolCoordinator {
   /// One timer of the loop for all deadlines of the logic, moved only when it would be late.
   func keepTime(_ now: UInt64) {
     guard let next = core.nextDeadline(), next < state.timerAt else { return }
-    if let timer { loop.cancelTimer(timer) }
+    if let timer { loop.timers.cancel(timer) }
     // Rounded up: a timer that is early finds nothing to do, and would be set again at once.
     let wait = next > now ? (next - now - 1) / nanosecondsPerTick + 1 : 0
     state.timerAt = next
-    timer = loop.startTimer(afterMilliseconds: wait) {
+    timer = loop.timers.start(afterMilliseconds: wait) {
       [unowned self] in timeIsUp()
     }
     // No timer is left: the next event at home tries again.
@@ -283,7 +283,7 @@ extension PoolCoordinator {
     users.detach()
     handler.drained()
     if state.hasEnded { return }
-    if let timer { loop.cancelTimer(timer) }
+    if let timer { loop.timers.cancel(timer) }
     timer = nil
     letGo()
   }

@@ -21,11 +21,6 @@ struct PoolEntry {
   }
 }
 
-extension EventLoop {
-  /// Pools in the loop's list; some of them may have ended.
-  package var listedPools: Int { unsafe hot.pointee.pools.count }
-}
-
 /// Runs a pool's logic on one event loop, the pool's home.
 ///
 /// A lease of an idle resource needs none of this: the borrower takes it from `table`, and returns
@@ -59,7 +54,7 @@ package final class PoolCoordinator: @unchecked Sendable {
   var random: SplitMix64
   var whenDrained: [(endsWithLoop: Bool, then: () -> Void)] = []
   /// Its place in the loop's list; nil before its start.
-  private var entryIndex: Int?
+  var entryIndex: Int?
   /// The loops were asked for their idle resources a moment ago.
   let isSharingKept = Atomic<Bool>(false)
   /// Evictions that have been put into the mailbox.
@@ -128,29 +123,16 @@ package final class PoolCoordinator: @unchecked Sendable {
     post(
       PoolErrand { home, now in
         guard home.isHere, home.loop.isRunning else { return home.end(now) }
-        home.enter()
+        home.loop.homePools.add(self)
         // A drain from another thread has come first.
         if home.state.isHandlerThrough { return home.letGo() }
         home.core.start(canCheck: home.handler.hasCheck, now: now, into: &home.state.actions)
       })
   }
 
-  /// Adds the pool to the loop's list, from which released pools are removed whenever it is full.
-  private func enter() {
-    if unsafe loop.hot.pointee.pools.count == loop.hot.pointee.pools.capacity {
-      unsafe loop.hot.pointee.pools.removeAll { $0.home == nil }
-      for index in unsafe loop.hot.pointee.pools.indices {
-        unsafe loop.hot.pointee.pools[index].home?.entryIndex = index
-      }
-      unsafe loop.hot.pointee.pools.reserveCapacity(max(8, 2 * loop.hot.pointee.pools.count))
-    }
-    entryIndex = unsafe loop.hot.pointee.pools.count
-    unsafe loop.hot.pointee.pools.append(PoolEntry(self))
-  }
-
   /// Has the loop stop retaining the pool.
   func letGo() {
-    if let entryIndex { unsafe loop.hot.pointee.pools[entryIndex].letGo() }
+    if let entryIndex { loop.homePools.letGo(at: entryIndex) }
   }
 
   var wakeMessage: UnsafeMutablePointer<PoolMessage> { unsafe messages + 2 * slots }
@@ -239,7 +221,7 @@ package final class PoolCoordinator: @unchecked Sendable {
   private func postpone(_ now: UInt64) {
     assert(state.isServing && !state.hasEnded, "a pool is postponed after its home's end")
     keepTime(now)
-    loop.postpone { [self] in
+    loop.workList.postpone { [self] in
       let now: UInt64 = state.advanceClock(to: loop.driver.now())
       state.budget = CallBudget(resumedAt: now)
       performGathered(now)

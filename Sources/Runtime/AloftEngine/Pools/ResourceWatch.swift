@@ -80,7 +80,7 @@ package final class ResourceWatch: Sendable {
   package func evict(atEndOf connection: ConnectionID) {
     let watch = EndWatch(
       hearsFailures: true, isMoot: { [self] in home.value == nil }, { [self] _ in evict() })
-    EventLoop.monitor(connection, watch)
+    EndWatch.monitor(connection, watch)
   }
 
   fileprivate func detach() { home.value = nil }

@@ -67,10 +67,10 @@ package final class QueueFeed: @unchecked Sendable {
   private func serve() {
     guard !isCancelled.load(ordering: .acquiring) else { return end(.cancelled) }
     // As many as a mailbox would get: the job's end reads the clock.
-    let limit: Int = unsafe loop.hot.pointee.clock.pace
+    let limit: Int = loop.scheduler.pace
     let taken: Int = queue.pop(limit: limit, body)
-    _ = unsafe loop.hot.pointee.clock.count(taken)
-    if taken > 0 { loop.noteStep() }
+    loop.scheduler.count(calls: taken)
+    if taken > 0 { loop.scheduler.noteStep() }
     if taken == limit { return serveLater() }
     let waiter = Waiter(self)
     self.waiter = waiter
@@ -82,7 +82,7 @@ package final class QueueFeed: @unchecked Sendable {
     waiter = nil
     switch outcome {
     case .served(let block):
-      loop.noteStep()
+      loop.scheduler.noteStep()
       if let block { body(Message(adopting: block)) }
       serve()
     case .again, .timedOut: serveLater()
@@ -122,7 +122,8 @@ package final class QueueFeed: @unchecked Sendable {
       guard case .served(let block?)? = outcome else { return }
       MessageBlock.release(block)
       loop.mailStatistics.deadLetters.wrappingAdd(1, ordering: .relaxed)
-      loop.report(.delivery, of: nil, named: nil, DroppedMessages(count: 1, cause: .feedEnded))
+      loop.uncaught?.report(
+        .delivery, of: nil, named: nil, DroppedMessages(count: 1, cause: .feedEnded))
     }
 
     func take() -> QueueWaiter.Outcome {

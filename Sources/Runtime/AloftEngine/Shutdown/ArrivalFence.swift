@@ -15,9 +15,7 @@ final class ArrivalFence: @unchecked Sendable {
       fence.jobsLeft += 1
       sibling.executeSurely { loop.executeUnrefused { fence.jobArrived() } }
     }
-    let job = EventLoop.Job { fence.jobArrived() }
-    let word: UInt = unsafe UInt(bitPattern: Unmanaged.passRetained(job).toOpaque())
-    if !loop.pushForeign(word) { loop.spill(word) }
+    loop.transport.sendShared(LoopJob.makeItem { fence.jobArrived() })
   }
 
   private func jobArrived() {

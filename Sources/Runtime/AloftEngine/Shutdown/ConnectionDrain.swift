@@ -78,7 +78,9 @@ final class ConnectionDrain {
       loop.activity.during(LoopCall(.draining, id.rawValue)) { handler.draining(id) }
       guard held[id] == nil else { return }
       resume(id)
-      if isHurried, !loop.isOpen(id) || has([.sealed, .ending], id) { suspect(id, isNamed) }
+      if isHurried, !loop.connections.isOpen(id) || has([.sealed, .ending], id) {
+        suspect(id, isNamed)
+      }
     }
   }
 
@@ -98,7 +100,7 @@ final class ConnectionDrain {
   /// At each look: closes those that the last one has released, and releases the next.
   func release(_ moment: ShutdownMoment) {
     looks += 1
-    loop.callEach(Array(exchange(&released, with: [:]))) { [self] _, entry in
+    loop.workList.callEach(Array(exchange(&released, with: [:]))) { [self] _, entry in
       end(entry.key, entry.value)
     }
     endWaitsForWriters()
@@ -113,30 +115,31 @@ final class ConnectionDrain {
       return isTime && looks > entry.looks + 2 && canRelease(id, entry) ? id : nil
     }
     for id in due { released[id] = held.removeValue(forKey: id) }
-    loop.callEach(due) { [self] _, id in leave(id, isQuiet: moment.isQuiet) }
+    loop.workList.callEach(due) { [self] _, id in leave(id, isQuiet: moment.isQuiet) }
   }
 
   /// Lets the tasks proceed whose connections nobody else can answer any more.
   private func endWaitsForWriters() {
     let due: [(id: ConnectionID, proceed: () -> Void)] = held.compactMap { id, entry in
       guard case .writers(let mayAnswer, let proceed) = entry.wait else { return nil }
-      return loop.isOpen(id) && !isOutputComplete(id) && mayAnswer() ? nil : (id, proceed)
+      return loop.connections.isOpen(id) && !isOutputComplete(id) && mayAnswer()
+        ? nil : (id, proceed)
     }
     for entry in due { held[entry.id] = nil }
-    loop.callEach(due) { _, entry in entry.proceed() }
+    loop.workList.callEach(due) { _, entry in entry.proceed() }
   }
 
   /// Whether the program has said that no more output follows.
   func isOutputComplete(_ id: ConnectionID) -> Bool {
-    has(.ending, id) || loop.handler(of: id)?.isOutputComplete == true
+    has(.ending, id) || loop.connections.handler(of: id)?.isOutputComplete == true
   }
 
   /// Writes a message that was sent by a former name or group, in spite of the seal.
   func writeIfLeaving(_ id: ConnectionID, adopting block: MessageBlock) -> WriteResult {
-    guard leaving.contains(id), let state = unsafe loop.find(id) else { return .closed }
+    guard leaving.contains(id), let state = unsafe loop.connections.find(id) else { return .closed }
     unsafe state.pointee.flags.remove(.sealed)
-    defer { loop.seal(id) }
-    return loop.write(id, adopting: block)
+    defer { loop.writer.seal(id) }
+    return loop.writer.write(id, adopting: block)
   }
 
   /// No broadcast may follow a post that the seal has kept out.
@@ -161,11 +164,12 @@ final class ConnectionDrain {
   /// Closes a connection at once, and counts it.
   func cutOff(_ id: ConnectionID) {
     // If its close is in this turn's batch, it counts as lingering, and only so.
-    if unsafe loop.find(id)?.pointee.phase == .closing { loop.submit() }
-    guard let state = unsafe loop.find(id), unsafe state.pointee.phase != .dead else { return }
+    if unsafe loop.connections.find(id)?.pointee.phase == .closing { loop.output.submit() }
+    guard let state = unsafe loop.connections.find(id), unsafe state.pointee.phase != .dead
+    else { return }
     count(id)
     if unsafe state.pointee.isClient { loop.hasCutOffClients.store(true, ordering: .releasing) }
-    unsafe loop.drop(id.slot, state, .shutdown)
+    unsafe loop.connections.drop(id.slot, state, .shutdown)
   }
 
   /// Adds a connection to the report, unless it is there.
@@ -179,13 +183,13 @@ final class ConnectionDrain {
   private func canRelease(_ id: ConnectionID, _ entry: Held) -> Bool {
     if case .quiet = entry.wait { return true }
     guard entry.wait.halfTimeCause != nil, !has(.blocked, id) else { return false }
-    return !loop.isOpen(id)
-      || loop.queuedBytes(id) == 0 && loop.driver.unsentBytes(of: id.slot) == 0
+    return !loop.connections.isOpen(id)
+      || loop.writer.queuedBytes(id) == 0 && loop.driver.unsentBytes(of: id.slot) == 0
   }
 
   /// It is sealed, because another write would follow the broadcasts that leave it out.
   private func leave(_ id: ConnectionID, isQuiet: Bool) {
-    guard loop.isOpen(id), let entry: Held = released[id] else { return }
+    guard loop.connections.isOpen(id), let entry: Held = released[id] else { return }
     if let cause: WaitCauses = entry.wait.halfTimeCause {
       shutdown?.noteWait(for: cause)
       // Without a protocol that says so, an orderly end would make a part look like the whole. A
@@ -194,23 +198,25 @@ final class ConnectionDrain {
       if !isQuiet, entry.end != nil { count(id) }
     }
     if !isQuiet { suspect(id, has(.named, id)) }
-    guard has(.named, id), !has(.sealed, id), let state = unsafe loop.find(id) else { return }
+    guard has(.named, id), !has(.sealed, id), let state = unsafe loop.connections.find(id)
+    else { return }
     leaving.insert(id)
     departed.insert(id)
     loop.departed.insert(id)
-    loop.seal(id)
-    unsafe loop.releaseNames(id.slot, state)
+    loop.writer.seal(id)
+    unsafe loop.closeReports.releaseNames(id.slot, state)
   }
 
   private func end(_ id: ConnectionID, _ entry: Held) {
-    guard loop.isOpen(id), let end: () -> Void = entry.end else { return loop.close(id) }
+    guard loop.connections.isOpen(id), let end: () -> Void = entry.end
+    else { return loop.connections.close(id) }
     if entry.wait.halfTimeCause != nil { loop.hasCutOffClients.store(true, ordering: .releasing) }
     resume(id)
     leaving.remove(id)
     // The protocol's last words pass the seal.
-    unsafe loop.find(id)?.pointee.flags.remove(.sealed)
+    unsafe loop.connections.find(id)?.pointee.flags.remove(.sealed)
     end()
-    loop.seal(id)
+    loop.writer.seal(id)
   }
 
   /// What is sent to a name that has gone leaves no trace, so a named connection counts at once.
@@ -219,28 +225,30 @@ final class ConnectionDrain {
   }
 
   private func has(_ flags: ConnectionState.Flags, _ id: ConnectionID) -> Bool {
-    unsafe loop.find(id)?.pointee.flags.isDisjoint(with: flags) == false
+    unsafe loop.connections.find(id)?.pointee.flags.isDisjoint(with: flags) == false
   }
 
   private func pause(_ id: ConnectionID) {
     let isNew: Bool = paused.insert(id).inserted
-    if isNew { loop.pressHere(id, isHigh: true) }
+    if isNew { loop.reader.setMailboxPause(id, isPaused: true) }
   }
 
   private func resume(_ id: ConnectionID) {
-    if paused.remove(id) != nil { loop.pressHere(id, isHigh: false) }
+    if paused.remove(id) != nil { loop.reader.setMailboxPause(id, isPaused: false) }
   }
 
   private func callOpen(
     _ scope: OpenConnections.Scope, _ body: @escaping (ConnectionID, ConnectionHandler) -> Void
   ) {
     let open: [ConnectionID] = OpenConnections.list(scope, of: loop).filter {
-      loop.isOpen($0) && loop.shutdown.part(for: $0) === shutdown
+      loop.connections.isOpen($0) && loop.shutdown.part(for: $0) === shutdown
     }
     untold += open.count
-    loop.callEach(open) { [self] loop, id in
+    loop.workList.callEach(open) { [self] loop, id in
       untold -= 1
-      if loop.isOpen(id), let handler: ConnectionHandler = loop.handler(of: id) {
+      if loop.connections.isOpen(id),
+        let handler: ConnectionHandler = loop.connections.handler(of: id)
+      {
         body(id, handler)
       }
     }

@@ -34,21 +34,9 @@ final class ListenerQuiescence: AcceptedWork {
   }
 
   func countUnfinished() -> Int {
-    let unadmitted: Int = unsafe loop.hot.pointee.arrivals.waiting.count
+    let unadmitted: Int = loop.acceptor.arrivalCount
     return listeners.reduce(unadmitted) { $0 + loop.driver.quiesceListener($1) }
   }
 
-  private var listeners: [UInt16] { loop.listenerIndices(where: isChosen) }
-}
-
-extension EventLoop {
-  fileprivate func listenerIndices(where isChosen: (ConnectionHandler) -> Bool) -> [UInt16] {
-    unsafe hot.pointee.listeners.enumerated().compactMap { index, handler in
-      handler.map(isChosen) == true ? UInt16(index) : nil
-    }
-  }
-
-  func closeListeners(where isChosen: (ConnectionHandler) -> Bool) {
-    for index in listenerIndices(where: isChosen) { closeListener(index, admitsWaiting: true) }
-  }
+  private var listeners: [UInt16] { loop.acceptor.indices(where: isChosen) }
 }

@@ -75,7 +75,7 @@ package final class LoopShutdown {
   func drain(of id: ConnectionID) -> ConnectionDrain { part(for: id).drain }
 
   private func listenerTag(of id: ConnectionID) -> UInt16 {
-    unsafe loop.find(id)?.pointee.listener ?? 0
+    unsafe loop.connections.find(id)?.pointee.listener ?? 0
   }
 
   /// Whether what this part gives up belongs in its report.
@@ -127,21 +127,25 @@ package final class LoopShutdown {
     let mayBeTruncated: Bool =
       (loop.isShuttingDown || byCancelledTask)
       && loop.siblings.contains { $0.hasCutOffClients.load(ordering: .acquiring) }
-    if !mayBeTruncated || !abortRequest(on: id) { loop.close(id) }
+    if !mayBeTruncated || !abortRequest(on: id) { loop.connections.close(id) }
   }
 
   /// Resets a connection that the program has opened, and that carries a truncated request. Returns
   /// false instead if the program has closed it or has finished writing.
   package func abortRequest(on id: ConnectionID) -> Bool {
-    guard loop.isOpen(id), !drain.isOutputComplete(id) else { return false }
-    if loop.isShuttingDown { drain.cutOff(id) } else { loop.reset(id, because: .shutdown) }
+    guard loop.connections.isOpen(id), !drain.isOutputComplete(id) else { return false }
+    if loop.isShuttingDown {
+      drain.cutOff(id)
+    } else {
+      loop.connections.reset(id, because: .shutdown)
+    }
     return true
   }
 
   /// Resets and counts a client that is being drained, and whose request has been truncated.
   package func cutOff(client id: ConnectionID) {
     let part: LoopShutdown = part(for: id)
-    if part.isUnderWay, loop.isOpen(id) { part.drain.cutOff(id) }
+    if part.isUnderWay, loop.connections.isOpen(id) { part.drain.cutOff(id) }
   }
 
   /// Reads a client again, whose program has begun to end it.
@@ -165,15 +169,15 @@ package final class LoopShutdown {
   /// Returns false if the connection is no open client, or the time for clients is over.
   private func hold(_ id: ConnectionID, for wait: ConnectionDrain.Wait, end: (() -> Void)?) -> Bool
   {
-    guard let phase, phase <= .requests, loop.isOpen(id),
-      unsafe loop.find(id)?.pointee.isClient == true
+    guard let phase, phase <= .requests, loop.connections.isOpen(id),
+      unsafe loop.connections.find(id)?.pointee.isClient == true
     else { return false }
     drain.hold(id, for: wait, end: end)
     return true
   }
 
   private func close(_ id: ConnectionID, by end: (() -> Void)?) {
-    if let end { end() } else { loop.close(id) }
+    if let end { end() } else { loop.connections.close(id) }
   }
 
   /// Has a shutdown wait for a task whose connection has ended, and cancel it at the time limit.
@@ -253,8 +257,8 @@ package final class LoopShutdown {
     let isFinished: Bool = !awaited.contains { $0.isAwaited() }
     return ShutdownProgress(
       isFinished: isFinished, patienceMs: isFinished ? 0 : patienceMs,
-      work: phase.looksForWork ? loop.visibleWork(mailboxes) : VisibleWork(),
-      awaitsProcesses: phase <= .messages && loop.awaitsProcessAnswers,
+      work: phase.looksForWork ? VisibleWork(on: loop, mailboxes) : VisibleWork(),
+      awaitsProcesses: phase <= .messages && loop.workers.awaitsProcessAnswers,
       isReleasing: phase == .requests && drain.isReleasing)
   }
 
@@ -274,10 +278,10 @@ package final class LoopShutdown {
       if listener == nil { loop.driver.keepLingering() }
       time = (loop.nowMs.saturatingMinus(moment.limitMs - moment.leftMs), moment.limitMs)
     case .pause:
-      loop.closeListeners(where: closesListener)
+      loop.acceptor.closeAll(where: closesListener)
       drain.stopRequests()
     case .requests:
-      loop.closeListeners(where: closesListener)
+      loop.acceptor.closeAll(where: closesListener)
       drain.tell(clients, isHurried: !moment.wasQuiet)
     case .cancellation:
       cancelTasks()
@@ -294,13 +298,13 @@ package final class LoopShutdown {
       patienceMs = node?.depart(within: max(moment.leftMs, time.limitMs / 4)) ?? 0
     case .pools:
       // Those that still wait are refused now.
-      noteCutOff(\.leases, loop.homePools.reduce(0) { $0 + $1.statistics().waiting })
-      for pool in loop.homePools { pool.drainAtShutdown() }
+      noteCutOff(\.leases, loop.homePools.all.reduce(0) { $0 + $1.statistics().waiting })
+      for pool in loop.homePools.all { pool.drainAtShutdown() }
     case .connections:
-      loop.closeListeners { _ in true }
+      loop.acceptor.closeAll { _ in true }
       drain.tell(.all)
     case .refusal:
-      loop.refuseMessages()
+      loop.mailboxes.stopAdmitting()
     case .answers, .remoteMessages, .messages, .lateMessages, .lastMessages:
       break
     }
@@ -340,12 +344,12 @@ package final class LoopShutdown {
     if discardedBefore == nil { discardedBefore = discarded }
     cancelTasks()
     // An overdue shutdown has left that phase out, and no thread may add to a finished report.
-    loop.refuseMessages()
+    loop.mailboxes.stopAdmitting()
     noteCutOff(\.connections, OpenConnections(.all, of: loop).countUnfinished())
     noteCutOff(\.connections, LingeringOutput(loop).countUnfinished())
     noteCutOff(\.tasks, loop.blockingJobs.count)
     noteCutOff(\.supervisors, loop.workers.supervisors.count)
-    noteCutOff(\.leases, loop.countUnfinishedLeases())
+    noteCutOff(\.leases, loop.homePools.unfinishedLeaseCount)
     noteCutOff(\.nodes, node == nil ? 0 : 1)
     noteCutOff(\.holds, loop.holds.close())
     loop.overdueMs.store(0, ordering: .relaxed)

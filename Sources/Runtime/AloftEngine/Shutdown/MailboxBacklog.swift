@@ -14,11 +14,11 @@ final class MailboxBacklog {
 
   func hasMessages() -> Bool {
     while let last: MailboxID = busy.last {
-      if let state = unsafe loop.findMailbox(last), unsafe Self.isBusy(state) { return true }
+      if let state = unsafe loop.mailboxes.find(last), unsafe Self.isBusy(state) { return true }
       busy.removeLast()
     }
-    unsafe loop.hot.pointee.mail.table.forEach { slot, state in
-      if unsafe Self.isBusy(state) { busy.append(unsafe loop.mailboxID(slot, state)) }
+    unsafe loop.mailboxes.table.forEachSlot { slot, state in
+      if unsafe Self.isBusy(state) { busy.append(unsafe loop.mailboxes.id(slot, state)) }
     }
     return !busy.isEmpty
   }
@@ -38,28 +38,12 @@ final class ClosingMailboxes: AcceptedWork {
   init(_ loop: EventLoop) { self.loop = loop }
 
   func countUnfinished() -> Int {
-    awaited.removeAll { unsafe loop.findMailbox($0) == nil }
+    awaited.removeAll { unsafe loop.mailboxes.find($0) == nil }
     guard awaited.isEmpty else { return awaited.count }
-    unsafe loop.hot.pointee.mail.table.forEach { slot, state in
+    unsafe loop.mailboxes.table.forEachSlot { slot, state in
       guard unsafe state.pointee.flags.contains(.draining) else { return }
-      awaited.append(unsafe loop.mailboxID(slot, state))
+      awaited.append(unsafe loop.mailboxes.id(slot, state))
     }
     return awaited.count
-  }
-}
-
-extension EventLoop {
-  /// Has all mailboxes answer `closed` from now on. They serve what they have until the loop ends.
-  func refuseMessages() {
-    unsafe hot.pointee.mail.table.forEach { slot, state in
-      guard unsafe state.pointee.flags.isDisjoint(with: [.dead, .draining]) else { return }
-      // Without a fence, a draining mailbox doesn't end by itself.
-      unsafe state.pointee.flags.insert(.draining)
-      unsafe closeGate(slot, state)
-      unsafe refuseWaiters(slot, state)
-    }
-    // A thread that has found a gate open may be about to push still.
-    closeThreadLanesAndWait()
-    ForeignThread.waitUntilGone(from: number)
   }
 }

@@ -31,7 +31,7 @@ final class OpenConnections: AcceptedWork {
   }
 
   func isAwaited() -> Bool {
-    while let last: ConnectionID = awaited.last, loop.handler(of: last) == nil {
+    while let last: ConnectionID = awaited.last, loop.connections.handler(of: last) == nil {
       awaited.removeLast()
     }
     if awaited.isEmpty { awaited = Self.list(scope, of: loop) }
@@ -42,7 +42,7 @@ final class OpenConnections: AcceptedWork {
   func countUnfinished() -> Int {
     Self.list(scope, of: loop).count { id in
       if loop.shutdown.drain.isCounted(id) { return false }
-      return unsafe loop.find(id).map {
+      return unsafe loop.connections.find(id).map {
         unsafe $0.pointee.phase != .dead && !$0.pointee.isInternal
       } ?? false
     }
@@ -50,9 +50,9 @@ final class OpenConnections: AcceptedWork {
 
   static func list(_ scope: Scope, of loop: EventLoop) -> [ConnectionID] {
     var found: [ConnectionID] = []
-    unsafe loop.hot.pointee.table.forEach { slot, state in
+    unsafe loop.connections.table.forEachSlot { slot, state in
       guard unsafe scope.contains(state) else { return }
-      found.append(unsafe loop.id(slot, state.pointee.generation))
+      found.append(unsafe loop.connections.id(slot, state))
     }
     return found
   }

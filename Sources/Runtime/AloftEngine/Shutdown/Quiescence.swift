@@ -54,29 +54,18 @@ struct Quiescence {
   }
 }
 
-extension EventLoop {
-  /// On the loop. `mailboxes` is its own.
-  func visibleWork(_ mailboxes: MailboxBacklog) -> VisibleWork {
-    var work = VisibleWork()
-    if mailboxes.hasMessages() { work.pending.insert(.messages) }
-    if blockingJobs.hasAwaitedResults { work.pending.insert(.jobs) }
-    if countUnfinishedLeases() > 0 { work.pending.insert(.leases) }
-    if holds.count > 0 { work.pending.insert(.holds) }
-    if unsafe hot.pointee.work.count > 0 { work.pending.insert(.traffic) }
-    let handled: UInt64 = mailStatistics.handled.load(ordering: .relaxed)
-    work.steps = unsafe homePools.reduce(handled &+ hot.pointee.steps) {
+extension VisibleWork {
+  /// Collects the work of a loop, on its thread. `mailboxes` belongs to that loop.
+  init(on loop: EventLoop, _ mailboxes: MailboxBacklog) {
+    self.init()
+    if mailboxes.hasMessages() { pending.insert(.messages) }
+    if loop.blockingJobs.hasAwaitedResults { pending.insert(.jobs) }
+    if loop.homePools.unfinishedLeaseCount > 0 { pending.insert(.leases) }
+    if loop.holds.count > 0 { pending.insert(.holds) }
+    if loop.workList.count > 0 { pending.insert(.traffic) }
+    let handled: UInt64 = loop.mailStatistics.handled.load(ordering: .relaxed)
+    steps = loop.homePools.all.reduce(handled &+ loop.scheduler.steps) {
       $0 &+ $1.statistics().leases
     }
-    return work
-  }
-
-  /// The program has had a callback that may begin more work, and that no other counter shows.
-  @inline(__always)
-  func noteStep() { unsafe hot.pointee.steps &+= 1 }
-
-  /// Nothing on a channel says whether an answer follows, so any process that was sent a message
-  /// may owe one, unless the program has said otherwise.
-  var awaitsProcessAnswers: Bool {
-    workers.processes.values.contains { ($0.owner as? ProcessWorker)?.mayOweAnswers == true }
   }
 }

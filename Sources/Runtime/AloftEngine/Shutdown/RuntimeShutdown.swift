@@ -146,7 +146,7 @@ package final class RuntimeShutdown: @unchecked Sendable {
       look(in: phase, moment, isFenced: phase.looksForWork)
     }
     let intervalMs: UInt64 = min(max(1, (nowMs - phaseBeganMs) / 16), Self.intervalMsMax)
-    if repeats || loops[0].startTimer(afterMilliseconds: intervalMs, next) == nil {
+    if repeats || loops[0].timers.start(afterMilliseconds: intervalMs, next) == nil {
       loops[0].executeUnrefused(next)
     }
   }

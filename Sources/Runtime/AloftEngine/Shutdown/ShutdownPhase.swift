@@ -55,7 +55,7 @@ enum ShutdownPhase: CaseIterable, Comparable, Sendable {
       case .remoteMessages: [node?.refuseMailboxMessages()]
       case .workers: [RunningSupervisors(loop), ClosingMailboxes(loop)]
       case .nodes: [CountedWork { loop.shutdown.node == nil ? 0 : 1 }]
-      case .pools: [CountedWork { loop.homePools.count(where: \.hasResourcesToClose) }]
+      case .pools: [CountedWork { loop.homePools.all.count(where: \.hasResourcesToClose) }]
       case .connections: [OpenConnections(.all, of: loop), LingeringOutput(loop)]
       case .lastMessages: [CountedWork { loop.blockingJobs.count }]
       case .messages, .lateMessages, .refusal: []

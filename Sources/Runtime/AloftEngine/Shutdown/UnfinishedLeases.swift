@@ -2,16 +2,6 @@ import AloftAtomics
 import AloftPool
 import AloftSystem
 
-extension EventLoop {
-  /// The pools whose home this loop is.
-  var homePools: [PoolCoordinator] { unsafe hot.pointee.pools.compactMap(\.home) }
-
-  /// Their unbound leases, and the requests that wait for one.
-  func countUnfinishedLeases() -> Int {
-    homePools.reduce(0) { $0 + $1.unboundLeases.count + $1.statistics().waiting }
-  }
-}
-
 /// What a shutdown asks of a pool.
 extension PoolCoordinator {
   /// Any thread. A lease that is bound to a borrower lasts as long as that does, and is no work

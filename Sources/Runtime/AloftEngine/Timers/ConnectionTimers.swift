@@ -13,14 +13,14 @@ package final class ConnectionTimers {
     for id: ConnectionID, afterMilliseconds delay: UInt64, period: UInt32,
     _ body: @escaping () -> Void
   ) throws(AloftError) -> TimerID? {
-    guard loop.watchConnection(id) else { return nil }
-    let timer: TimerID = try loop.startUserTimer(afterMilliseconds: delay, period: period) {
+    guard loop.connections.mark(id, as: .watched) else { return nil }
+    let timer: TimerID = try loop.timers.startForProgram(afterMilliseconds: delay, period: period) {
       [unowned loop] in
       loop.activity.during(LoopCall(.connectionTimer, id.rawValue), body)
     }
     var list: [TimerID] = timers.removeValue(forKey: id) ?? []
     if list.count == list.capacity {
-      list.removeAll { unsafe loop.hot.pointee.timers.find($0) == nil }
+      list.removeAll { !loop.timers.isRunning($0) }
       list.reserveCapacity(2 * list.count)
     }
     list.append(timer)
@@ -33,6 +33,6 @@ package final class ConnectionTimers {
     guard let list: [TimerID] = timers.removeValue(forKey: id) else { return }
     // A dictionary keeps the memory of its largest size.
     if timers.isEmpty { timers = [:] }
-    for timer in list { loop.cancelTimer(timer) }
+    for timer in list { loop.timers.cancel(timer) }
   }
 }

@@ -49,7 +49,7 @@ package final class TimeLimit: @unchecked Sendable {
       return
     }
     let context = TimerContext(self)
-    let id: TimerID? = loop.startTimer(afterMilliseconds: UInt64(delay.milliseconds)) {
+    let id: TimerID? = loop.timers.start(afterMilliseconds: UInt64(delay.milliseconds)) {
       context.limit.expire()
     }
     timer = id.map { ($0, loop) }
@@ -64,7 +64,7 @@ package final class TimeLimit: @unchecked Sendable {
     let alarmID: UInt64 = alarm.exchange(Self.over, ordering: .acquiringAndReleasing)
     guard alarmID != Self.over else { return }
     guard alarmID == 0 else { return Alarms.cancel(alarmID) }
-    if let timer { timer.loop.cancelTimerFromAnyThread(timer.id) }
+    if let timer { timer.loop.timers.cancelFromAnyThread(timer.id) }
   }
 
   private func expire() {

@@ -77,14 +77,14 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   override func stopHere(keep: Bool) {
     guard handler != nil, course == .run, let mailbox else { return }
     course = keep ? .pause : .drain
-    if !keep { loop.closeMailbox(mailbox, drain: true) }
+    if !keep { loop.mailboxes.close(mailbox, drain: true) }
     advance()
   }
 
   override func drainHere() {
     guard let mailbox else { return answerEnded(.normal, nil) }
     course = .drain
-    loop.closeMailbox(mailbox, drain: true)
+    loop.mailboxes.close(mailbox, drain: true)
     advance()
   }
 
@@ -94,7 +94,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     guard !keep, let mailbox else { return ended() }
     // `closed` answers.
     course = .drain
-    loop.abandonMailbox(mailbox, because: .stopTimedOut)
+    loop.mailboxes.abandon(mailbox, because: .stopTimedOut)
   }
 
   override func releaseHere() {
@@ -110,12 +110,12 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     guard step == nil else { return }
     guard let handler else {
       guard course == .drain, let mailbox else { return }
-      return loan == nil ? loop.resumeMailbox(mailbox) : launch()
+      return loan == nil ? loop.mailboxes.resume(mailbox) : launch()
     }
     guard let mailbox, course == .run || course == .drain else {
       return handler.stop(face, begin(.stop, limit: stopLimitMs))
     }
-    guard let kept = loan?.kept else { return loop.resumeMailbox(mailbox) }
+    guard let kept = loan?.kept else { return loop.mailboxes.resume(mailbox) }
     counts.redelivered += 1
     MessageBlock.retain(kept)
     handle(Message(adopting: kept).share(), by: handler)
@@ -136,10 +136,10 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
 
   override package func received(_ batch: inout MessageBatch) {
     assert(step == nil && loan == nil, "the mailbox is suspended during a step")
-    loop.suspendMailbox(batch.mailbox)
+    loop.mailboxes.suspend(batch.mailbox)
     guard let handler else { return course == .drain ? launch() : () }
     runLength = 0
-    guard let state = unsafe loop.findMailbox(batch.mailbox),
+    guard let state = unsafe loop.mailboxes.find(batch.mailbox),
       let block: MessageBlock = unsafe borrowMessage(of: batch.mailbox, state)
     else { return }
     handle(Message(adopting: block), by: handler)
@@ -152,13 +152,15 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   func continueRun(_ done: WorkerStep, in task: UInt) -> MessageBlock? {
     // Behind its last message a drain ends the mailbox, which must not find a step under way.
     guard step === done, runLength < options.mailbox.turnMax, let lender: MailboxID = loan?.mailbox,
-      let state = unsafe loop.findMailbox(lender), unsafe !state.pointee.queue.isEmpty
+      let state = unsafe loop.mailboxes.find(lender), unsafe !state.pointee.queue.isEmpty
     else { return nil }
     // These may call the program, which may end the step. The slot stays until the turn's end.
     forgetLoan()
-    if unsafe !state.pointee.flags.contains(.dead) { unsafe loop.endLoan(lender.slot, state) }
-    guard step === done, course == .run, !loop.hasJobs, unsafe !loop.hot.pointee.endsTurnEarly,
-      unsafe !loop.hot.pointee.clock.isOver, !loop.isTimeUp(after: TurnClock.stepWeight),
+    if unsafe !state.pointee.flags.contains(.dead) {
+      unsafe loop.delivery.endLoan(lender.slot, state)
+    }
+    guard step === done, course == .run, !loop.hasJobs,
+      loop.scheduler.mayContinue(after: TurnClock.stepWeight),
       options.messageLimit == 0 || renewLimit(of: done)
     else { return nil }
     isStable = true
@@ -172,7 +174,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   private func renewLimit(of step: WorkerStep) -> Bool {
     guard !isOverdue(step), let timer: TimerID = step.timer else { return false }
     step.began = loop.driver.now()
-    return loop.rearmTimer(timer, afterMilliseconds: UInt64(options.messageLimit))
+    return loop.timers.rearm(timer, afterMilliseconds: UInt64(options.messageLimit))
   }
 
   /// The caller gets a reference to it.
@@ -180,7 +182,8 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   private func borrowMessage(
     of mailbox: MailboxID, _ state: UnsafeMutablePointer<MailboxState>
   ) -> MessageBlock? {
-    guard let block: MessageBlock = unsafe loop.lendMessage(mailbox.slot, state) else { return nil }
+    guard let block: MessageBlock = unsafe loop.delivery.lend(mailbox.slot, state)
+    else { return nil }
     runLength += 1
     let message = Message(adopting: block)
     let kept: MessageBlock? = options.keepsMessages ? message.share().take() : nil
@@ -201,14 +204,14 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
 
   /// - Parameter limit: milliseconds; 0 for none.
   private func begin(_ kind: WorkerStep.Kind, limit: UInt32) -> WorkerStep {
-    if let mailbox { loop.suspendMailbox(mailbox) }
+    if let mailbox { loop.mailboxes.suspend(mailbox) }
     let next: WorkerStep = (kind == .message ? spareStep.take() : nil) ?? WorkerStep(kind, on: loop)
     next.attach(to: self)
     step = next
     if kind == .stop { watch.take()?.end() }
     if limit > 0 { next.began = loop.driver.now() }
     guard limit > 0 || kind == .stop, loop.isRunning else { return next }
-    next.timer = loop.startTimer(afterMilliseconds: UInt64(limit)) { [self] in
+    next.timer = loop.timers.start(afterMilliseconds: UInt64(limit)) { [self] in
       next.timer = nil
       guard kind == .stop else { return fail(tooLong(next)) }
       abandonHandler()
@@ -264,7 +267,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   private func handled(_ done: WorkerStep) {
     if let lender: MailboxID = loan?.mailbox {
       forgetLoan()
-      loop.endLoan(lender)
+      loop.delivery.endLoan(lender)
     }
     watch?.noteProgress()
     if isOverdue(done) { return failed(tooLong(done), how: .failure) }
@@ -279,7 +282,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   private func abandonHandler() -> Bool {
     let last: (any AsyncWorkerBehavior)? = handler.take()
     watch.take()?.end()
-    if let mailbox { loop.suspendMailbox(mailbox) }
+    if let mailbox { loop.mailboxes.suspend(mailbox) }
     let cancelled: WorkerStep? = step.take()
     withExtendedLifetime(last) { cancelled?.cancel() }
     return cancelled?.kind == .message
@@ -291,7 +294,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     let failure = WorkerFailure(.interrupted)
     let isTold: Bool = settleLoan(after: failure, mayRedeliver: mayRedeliver)
     guard !isTold, loan == nil, loop.isRunning else { return }
-    loop.report(.worker, of: lender, named: name, failure)
+    loop.uncaught?.report(.worker, of: lender, named: name, failure)
   }
 
   /// The message in hand wasn't handled: it is the next handler's, or is given up. Returns whether
@@ -309,8 +312,8 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
       options.onDropped?(Worker(core: self), message, error)
     }
     // Otherwise the mailbox's end is what the caller is told.
-    if loop.findsMailbox(given.mailbox) { given.ticket?.giveUp(because: error) }
-    loop.endLoan(given.mailbox)
+    if loop.mailboxes.exists(given.mailbox) { given.ticket?.giveUp(because: error) }
+    loop.delivery.endLoan(given.mailbox)
     return options.onDropped != nil
   }
 
@@ -332,7 +335,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     // No supervisor comes between the handlers of a drain. If none starts, the rest is dropped.
     guard let mailbox else { return ended() }
     guard how == .startFailure else { return advance() }
-    loop.abandonMailbox(mailbox, because: .workerEnded)
+    loop.mailboxes.abandon(mailbox, because: .workerEnded)
   }
 
   override package func closed(_ mailbox: MailboxID, _ reason: MailboxCloseReason) {

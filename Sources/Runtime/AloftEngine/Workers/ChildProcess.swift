@@ -59,7 +59,7 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
     guard let driver = loop.driver as? any ProcessDriver else {
       throw AloftError(.system, errno: ENOSYS, "this event loop's driver starts no processes")
     }
-    if unsafe loop.hot.pointee.stopped {
+    if !loop.isRunning {
       throw AloftError(.closed, "the event loop has ended")
     }
     loop.workers.lastProcess += 1
@@ -109,15 +109,8 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
   }
 
   private func openChannel(_ descriptor: Int32) -> Bool {
-    switch loop.driver.adopt(descriptor: descriptor) {
-    case .success(let slot):
-      guard let state = unsafe loop.enter(slot, self, phase: .open) else { return false }
-      connection = unsafe loop.id(slot, state.pointee.generation)
-      return true
-    case .failure, .invalidAddress:
-      loop.driver.discard(descriptor: descriptor)
-      return false
-    }
+    connection = loop.connections.adopt(pipe: descriptor, self)
+    return connection != nil
   }
 
   private var driver: (any ProcessDriver)? { loop.driver as? any ProcessDriver }
@@ -149,8 +142,8 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
   package func write(_ bytes: UnsafeRawBufferPointer) -> WriteResult {
     guard end == nil, let connection else { return .closed }
     let size = bytes.count + 4
-    if loop.queuedBytes(connection) + size > Self.queuedMax { flush() }
-    let result = unsafe loop.writeFrame(connection, bytes)
+    if loop.writer.queuedBytes(connection) + size > Self.queuedMax { flush() }
+    let result = unsafe loop.writer.writeFrame(connection, bytes)
     if result == .accepted { written += size }
     return result
   }
@@ -159,15 +152,15 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
   func flush() {
     guard let connection else { return }
     if submitted < written {
-      loop.flushWrites()
-      if loop.isOpen(connection) { submitted = written }
+      loop.writer.flush()
+      if loop.connections.isOpen(connection) { submitted = written }
     }
     noteTaken()
   }
 
   private func noteTaken() {
     guard let connection, leftOver == nil else { return }
-    taken = max(taken, submitted - loop.queuedBytes(connection))
+    taken = max(taken, submitted - loop.writer.queuedBytes(connection))
   }
 
   var hasExited: Bool { end != nil }
@@ -194,7 +187,7 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
   private func takeUnreadBackWhenUnused() {
     guard leftOver == nil, loop.isRunning else { return }
     if isStopping, isBehind, driver?.hasSurvivors(ofProcess: handle) == true {
-      let timer: TimerID? = loop.startTimer(afterMilliseconds: Self.survivorsPauseMs) {
+      let timer: TimerID? = loop.timers.start(afterMilliseconds: Self.survivorsPauseMs) {
         [weak self] in self?.takeUnreadBackWhenUnused()
       }
       if timer != nil { return }
@@ -204,14 +197,14 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
 
   /// It is told that nothing follows what it was sent, by the end of its channel.
   func finishWriting() {
-    if let connection { loop.finishWriting(connection) }
+    if let connection { loop.writer.finishWriting(connection) }
   }
 
   /// What it says waits in its channel, for as long as it has nobody to say it to.
   func setHeard(_ isHeard: Bool) {
     self.isHeard = isHeard
     guard let connection else { return }
-    if isHeard { loop.resumeReading(connection) } else { loop.pauseReading(connection) }
+    if isHeard { loop.reader.resume(connection) } else { loop.reader.pause(connection) }
   }
 
   /// Ends it by force and tells nobody.
@@ -233,7 +226,7 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
 
   private func waitForLastWords() {
     guard timer == nil else { return }
-    timer = loop.startTimer(
+    timer = loop.timers.start(
       afterMilliseconds: Self.lastWordsMax
     ) { [weak self] in
       self?.timer = nil
@@ -244,12 +237,12 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
   private func forget() {
     guard !isForgotten else { return }
     isForgotten = true
-    if let timer { loop.cancelTimer(timer) }
+    if let timer { loop.timers.cancel(timer) }
     timer = nil
     loop.workers.processes[tag] = nil
     takeUnreadBack()
     driver?.freeProcess(handle)
-    if let connection { loop.reset(connection) }
+    if let connection { loop.connections.reset(connection) }
     connection = nil
     owner?.ended(self, end ?? .unknown)
   }
@@ -261,7 +254,7 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
   override package func writable(_ id: ConnectionID) { owner?.writable(self) }
 
   /// It has ended, or has shut its sending side down and lives on.
-  override package func ended(_ id: ConnectionID) { loop.reset(id) }
+  override package func ended(_ id: ConnectionID) { loop.connections.reset(id) }
 
   override package func closed(_ id: ConnectionID, _ reason: CloseReason) {
     guard connection == id else { return }
@@ -278,14 +271,19 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
   }
 }
 
-extension EventLoop {
-  /// A process's end has come up from the driver.
-  func exited(_ event: Event) {
-    let tag = UInt64(event.slot) << 32 | UInt64(event.length)
+extension WorkerRoom {
+  /// Nothing on a channel says whether an answer follows, so any process that was sent a message
+  /// may owe one, unless the program has said otherwise.
+  var awaitsProcessAnswers: Bool {
+    processes.values.contains { ($0.owner as? ProcessWorker)?.mayOweAnswers == true }
+  }
+
+  /// Handles the driver's event for the end of a process.
+  func processExited(_ event: Event) {
     let end: ProcessEnd =
       event.flags & Event.processExited != 0
       ? .exited(code: event.status)
       : event.flags & Event.processSignaled != 0 ? .signaled(-event.status) : .unknown
-    workers.processes[tag]?.exited(end)
+    processes[UInt64(event.slot) << 32 | UInt64(event.length)]?.exited(end)
   }
 }

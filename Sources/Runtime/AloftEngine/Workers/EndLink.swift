@@ -12,8 +12,8 @@ package enum EndLink {
     let first = watch(a, pair, ends: b)
     let second = watch(b, pair, ends: a)
     pair.watches = [first, second]
-    EventLoop.monitor(a, first)
-    EventLoop.monitor(b, second)
+    EndWatch.monitor(a, first)
+    EndWatch.monitor(b, second)
     return { _ = pair.undo() }
   }
 
@@ -35,7 +35,7 @@ package enum EndLink {
   private static func watch(_ id: MailboxID, _ pair: Pair, ends other: MailboxID) -> EndWatch {
     EndWatch(hearsFailures: true) { reason in
       guard pair.undo(), reason != .shutdown, other.node == 0 else { return }
-      EventLoop.withMailboxLoop(other) { loop in loop.endLinked(other, because: id) }
+      EventLoop.withMailboxLoop(other) { loop in loop.mailboxes.endLinked(other, because: id) }
     }
   }
 }
@@ -58,21 +58,20 @@ private final class MonitorErrand: Sendable {
   }
 }
 
-extension EventLoop {
+extension EndWatch {
   /// Any thread: calls `watch` at the mailbox's end, or now if it has ended. A mailbox on
   /// another node also ends with the link to that node.
   package static func monitor(_ id: MailboxID, _ watch: EndWatch) {
     if id.node != 0 {
       guard let way = RemoteGateways.mailbox(for: id.node) else { return watch.notify(.gone) }
       monitor(way, watch)
-      return withMailboxLoop(way) { loop in
-        let handler = unsafe loop.findMailbox(way)?.pointee.handler?.takeUnretainedValue()
-        (handler as? any MonitoringWay)?.monitor(id, watch)
+      return EventLoop.withMailboxLoop(way) { loop in
+        (loop.mailboxes.handler(of: way) as? any MonitoringWay)?.monitor(id, watch)
       }
     }
     // A job that finds no loop, or one that has ended, is released unrun.
     let errand = MonitorErrand(watch)
-    withMailboxLoop(id) { loop in
+    EventLoop.withMailboxLoop(id) { loop in
       errand.run { loop.workers.ends.add($0, mailbox: id, on: loop) }
     }
   }
@@ -80,25 +79,23 @@ extension EventLoop {
   /// The same for a connection.
   package static func monitor(_ id: ConnectionID, _ watch: EndWatch) {
     let errand = MonitorErrand(watch)
-    withLoop(numbered: id.loop) { loop in
+    EventLoop.withLoop(numbered: id.loop) { loop in
       errand.run { loop.workers.ends.add($0, connection: id, on: loop) }
     }
   }
 
-  /// The same for this loop: it is told on its thread when that has no more turn.
-  package func monitorEnd(_ watch: EndWatch) {
+  /// The same for a loop: the watch is told on its thread when that has no more turn.
+  package static func monitor(_ loop: EventLoop, _ watch: EndWatch) {
     let errand = MonitorErrand(watch)
-    let add = { @Sendable [self] in errand.run { workers.ends.add($0, endOf: self) } }
-    if isCurrent, !ended.load(ordering: .relaxed) { return add() }
-    executeUnrefused(add)
+    let add = { @Sendable in errand.run { loop.workers.ends.add($0, endOf: loop) } }
+    if loop.isCurrent, !loop.hasEnded { return add() }
+    loop.executeUnrefused(add)
   }
+}
 
+extension Mailboxes {
   fileprivate func endLinked(_ id: MailboxID, because other: MailboxID) {
-    guard let state = unsafe findMailbox(id) else { return }
-    if let worker = unsafe state.pointee.handler?.takeUnretainedValue() as? MailboxWorker {
-      worker.linkEnded(other)
-    } else {
-      abandonMailbox(id, because: .linkEnded)
-    }
+    if let worker = handler(of: id) as? MailboxWorker { return worker.linkEnded(other) }
+    abandon(id, because: .linkEnded)
   }
 }

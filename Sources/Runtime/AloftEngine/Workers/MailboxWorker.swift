@@ -122,7 +122,9 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
 
   /// Opens its mailbox, if it has none: messages wait there for its start.
   package final func prepare() throws(AloftError) {
-    if mailbox == nil { mailbox = try loop.openSuspended(options.mailbox, self) }
+    if mailbox == nil {
+      mailbox = try loop.mailboxes.open(options.mailbox, handler: self, isSuspended: true)
+    }
   }
 
   /// Called before a handler's `started`.
@@ -132,7 +134,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   final func noteStartEnds() { mayFeedItself = wasIdleAtStart && !isMailboxEmpty }
 
   private var isMailboxEmpty: Bool {
-    guard let mailbox, let state = unsafe loop.findMailbox(mailbox) else { return true }
+    guard let mailbox, let state = unsafe loop.mailboxes.find(mailbox) else { return true }
     return unsafe state.pointee.queue.isEmpty
   }
 
@@ -163,10 +165,10 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
       counts.redelivered += 1
       answerStarted()
       deliver(Message(adopting: inHand))
-      if behavior != nil { loop.resumeMailbox(mailbox) }
+      if behavior != nil { loop.mailboxes.resume(mailbox) }
       return
     }
-    loop.resumeMailbox(mailbox)
+    loop.mailboxes.resume(mailbox)
     answerStarted()
   }
 
@@ -174,7 +176,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
     guard behavior != nil, !isStopping else { return }
     guard !keep, let mailbox else { return endHere() }
     isStopping = true
-    loop.closeMailbox(mailbox, drain: true)
+    loop.mailboxes.close(mailbox, drain: true)
   }
 
   /// Its handler is gone. If something waits another one is made for that, by `successor`.
@@ -183,20 +185,20 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
     isStopping = true
     _ = successorInHand()
     guard isStopping else { return }
-    loop.resumeMailbox(mailbox)
-    loop.closeMailbox(mailbox, drain: true)
+    loop.mailboxes.resume(mailbox)
+    loop.mailboxes.close(mailbox, drain: true)
   }
 
   func killHere(keep: Bool) {
     guard behavior != nil || isStopping else { return }
     if keep { return endHere() }
     isStopping = true
-    if let mailbox { loop.abandonMailbox(mailbox, because: .stopTimedOut) }
+    if let mailbox { loop.mailboxes.abandon(mailbox, because: .stopTimedOut) }
   }
 
   /// The handler ends and the mailbox stays, for the next one.
   private func endHere() {
-    if let mailbox { loop.suspendMailbox(mailbox) }
+    if let mailbox { loop.mailboxes.suspend(mailbox) }
     let last = behavior
     behavior = nil
     endWatch()
@@ -207,11 +209,11 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   func releaseHere() {
     if let block: MessageBlock = inHand.take() {
       MessageBlock.release(block)
-      loop.giveUp(1, of: mailbox, named: name, because: .workerEnded)
+      loop.deadLetters.drop(1, of: mailbox, named: name, because: .workerEnded)
     }
     guard let mailbox else { return }
     self.mailbox = nil
-    loop.abandonMailbox(mailbox, because: .workerEnded)
+    loop.mailboxes.abandon(mailbox, because: .workerEnded)
   }
 
   // MARK: Messages
@@ -242,7 +244,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   /// A message has left the mailbox, and no handler can be made for it.
   private func dropUnhandled() {
     counts.dropped += 1
-    loop.giveUp(1, of: mailbox, named: name, because: .workerEnded)
+    loop.deadLetters.drop(1, of: mailbox, named: name, because: .workerEnded)
   }
 
   /// While it is being stopped no supervisor comes between two handlers: what waits is handled by
@@ -258,7 +260,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
       behavior = nil
       counts.failures += 1
       report(error)
-      if let mailbox { loop.abandonMailbox(mailbox, because: .workerEnded) }
+      if let mailbox { loop.mailboxes.abandon(mailbox, because: .workerEnded) }
     }
     return behavior
   }
@@ -338,7 +340,9 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   /// nothing while it is down.
   package func fail(_ error: any Error) { if behavior != nil { fail(error, how: .failure) } }
 
-  final func report(_ error: any Error) { loop.report(.worker, of: mailbox, named: name, error) }
+  final func report(_ error: any Error) {
+    loop.uncaught?.report(.worker, of: mailbox, named: name, error)
+  }
 
   private func fail(_ error: any Error, how: ChildEnd, isTold: Bool = false) {
     let isDown: Bool = behavior == nil && how != .startFailure
@@ -350,7 +354,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
     if let mailbox { loop.workers.ends.failed(mailbox, on: loop) }
     // It is on its way out already: what still waits is the next handler's.
     if isStopping { return }
-    if let mailbox { loop.suspendMailbox(mailbox) }
+    if let mailbox { loop.mailboxes.suspend(mailbox) }
     answerEnded(how, error, isUnasked: true)
   }
 
@@ -361,7 +365,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
     behavior = nil
     isStopping = false
     endWatch()
-    if let mailbox { loop.suspendMailbox(mailbox) }
+    if let mailbox { loop.mailboxes.suspend(mailbox) }
     last.stopping(self)
     answerEnded(.normal, nil, isUnasked: isUnasked)
   }

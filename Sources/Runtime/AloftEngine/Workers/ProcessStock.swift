@@ -55,7 +55,7 @@ package final class ProcessStock: ChildProcessOwner {
   package func refill() {
     guard users > 0, timer == nil, spares.count < program.spares else { return }
     let pause = min(Self.pause << UInt64(min(failures, 20)), Self.pauseMax)
-    timer = loop.startTimer(afterMilliseconds: pause) {
+    timer = loop.timers.start(afterMilliseconds: pause) {
       [weak self] in self?.startSpare()
     }
   }
@@ -77,7 +77,7 @@ package final class ProcessStock: ChildProcessOwner {
   /// Ends the spares.
   package func close() {
     users = 0
-    if let timer { loop.cancelTimer(timer) }
+    if let timer { loop.timers.cancel(timer) }
     timer = nil
     for spare in spares { spare.endNow() }
     spares = []

@@ -95,7 +95,9 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
 
   /// Opens its mailbox, if it has none: messages wait there for its start.
   package func prepare() throws(AloftError) {
-    if mailbox == nil { mailbox = try loop.openSuspended(options.mailbox, self) }
+    if mailbox == nil {
+      mailbox = try loop.mailboxes.open(options.mailbox, handler: self, isSuspended: true)
+    }
   }
 
   package func start() {
@@ -167,7 +169,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   /// What waits is passed on first, to a process started for it if need be; `closed` follows.
   private func beginDrain(_ mailbox: MailboxID) {
     isDraining = true
-    loop.closeMailbox(mailbox, drain: true)
+    loop.mailboxes.close(mailbox, drain: true)
     passOn()
   }
 
@@ -187,7 +189,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   /// Nobody is left to take its messages.
   private func abandon(because cause: DroppedMessages.Cause) {
     dropUntaken(because: cause)
-    if let mailbox { loop.abandonMailbox(mailbox, because: cause) } else { hasStopped() }
+    if let mailbox { loop.mailboxes.abandon(mailbox, because: cause) } else { hasStopped() }
   }
 
   /// One that was sent messages may be at work on them: it hears that nothing follows, by the end
@@ -217,8 +219,8 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   private func setEnding(
     after milliseconds: UInt64, _ action: @escaping (ProcessWorker) -> Void
   ) {
-    if let ending { loop.cancelTimer(ending) }
-    ending = loop.startTimer(afterMilliseconds: milliseconds) {
+    if let ending { loop.timers.cancel(ending) }
+    ending = loop.timers.start(afterMilliseconds: milliseconds) {
       [weak self] in
       guard let self else { return }
       ending = nil
@@ -232,7 +234,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     dropUntaken()
     guard let mailbox else { return }
     self.mailbox = nil
-    loop.abandonMailbox(mailbox, because: .workerEnded)
+    loop.mailboxes.abandon(mailbox, because: .workerEnded)
   }
 
   package func remove() {
@@ -250,16 +252,18 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     forgetTaken()
     let count: Int = untaken.countUnread(read: process?.read ?? 0)
     untaken = UntakenMessages()
-    loop.giveUp(count, of: mailbox, named: name, because: cause)
+    loop.deadLetters.drop(count, of: mailbox, named: name, because: cause)
   }
 
   /// What a process that has ended hadn't read waits for the next one.
   private func takeBack(from process: ChildProcess) {
     let lost: Int = untaken.rewind(read: process.read, unread: process.leftOver?.bytes ?? [])
-    loop.giveUp(lost, of: mailbox, named: name, because: .readInPart)
+    loop.deadLetters.drop(lost, of: mailbox, named: name, because: .readInPart)
   }
 
-  private func report(_ error: any Error) { loop.report(.worker, of: mailbox, named: name, error) }
+  private func report(_ error: any Error) {
+    loop.uncaught?.report(.worker, of: mailbox, named: name, error)
+  }
 
   /// Sends the process a signal; false when there is none.
   package func signal(_ number: Int32) -> Bool { process?.signal(number) ?? false }
@@ -269,7 +273,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   }
 
   private func suspend() {
-    if let mailbox { loop.suspendMailbox(mailbox) }
+    if let mailbox { loop.mailboxes.suspend(mailbox) }
   }
 
   // MARK: The process
@@ -332,7 +336,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     flush()
     guard isWritten else { return }
     if let mailbox {
-      loop.resumeMailbox(mailbox)
+      loop.mailboxes.resume(mailbox)
     } else if isDraining {
       allIsPassedOn()
     }
@@ -406,7 +410,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   private func stopWatching() {
     progress?.end()
     progress = nil
-    if let ending { loop.cancelTimer(ending) }
+    if let ending { loop.timers.cancel(ending) }
     ending = nil
     isSignalled = false
   }

@@ -22,12 +22,12 @@ final class ProgressWatch {
   func noteProgress() { lastProgress = loop.driver.now() }
 
   func end() {
-    if let timer { loop.cancelTimer(timer) }
+    if let timer { loop.timers.cancel(timer) }
     timer = nil
   }
 
   private func startTimer(after milliseconds: UInt64) {
-    timer = loop.startTimer(afterMilliseconds: milliseconds) { [weak self] in self?.check() }
+    timer = loop.timers.start(afterMilliseconds: milliseconds) { [weak self] in self?.check() }
   }
 
   private func check() {

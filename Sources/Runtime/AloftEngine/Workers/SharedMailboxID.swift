@@ -13,14 +13,3 @@ struct SharedMailboxID: ~Copyable {
     nonmutating set { word.store(newValue?.rawValue ?? 0, ordering: .relaxed) }
   }
 }
-
-extension EventLoop {
-  /// Opens a worker's mailbox, in which messages wait for the worker's start.
-  func openSuspended(
-    _ options: MailboxLimits, _ handler: MailboxHandler
-  ) throws(AloftError) -> MailboxID {
-    let mailbox = try openMailbox(options, handler: handler)
-    suspendMailbox(mailbox)
-    return mailbox
-  }
-}

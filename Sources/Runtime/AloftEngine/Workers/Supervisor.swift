@@ -195,7 +195,7 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
   /// A turn that ran out of time has left mailboxes or links unserved, whose workers may fail as
   /// well. The wait ends with the first turn in which none does.
   private func endGathering() {
-    let unserved: Int = unsafe loop.hot.pointee.mail.ready.count + loop.hot.pointee.work.count
+    let unserved: Int = loop.delivery.readyCount + loop.workList.count
     if hasGatheredMore, loop.isRunning, unserved > 0 {
       hasGatheredMore = false
       return loop.executeUnrefused { self.awaitTurnEnd() }
@@ -234,7 +234,7 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
 
   private func postpone() {
     isPostponed = true
-    loop.postpone { [self] in
+    loop.workList.postpone { [self] in
       isPostponed = false
       perform(within: CallBudget(resumedAt: loop.driver.now()))
     }
@@ -276,7 +276,7 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
     let stopLimit: UInt32 = core.stopLimit(of: id) ?? 0
     child.kill(keep: keep)
     if isTooSlow {
-      loop.report(.worker, of: nil, named: child.name, WorkerFailure(.startTookTooLong))
+      loop.uncaught?.report(.worker, of: nil, named: child.name, WorkerFailure(.startTookTooLong))
     } else if stopLimit > 0 {
       let subject: String = child.name.map { "child \"\($0)\"" } ?? "a child"
       loop.limits.report(
@@ -308,7 +308,7 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
     if parent == nil { stocks.close() }
     // Who waits for its start is told of a failure.
     if let failure: AloftError = ending.failure, onUp == nil {
-      loop.report(.supervisor, of: nil, named: name, failure)
+      loop.uncaught?.report(.supervisor, of: nil, named: name, failure)
     }
     observer?(.ended(error: ending.failure))
     let told = onUp
@@ -364,11 +364,11 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
     let due = core.nextDeadline() ?? .max
     guard due != timerDue else { return }
     timerDue = due
-    if let timer { loop.cancelTimer(timer) }
+    if let timer { loop.timers.cancel(timer) }
     timer = nil
     guard due != .max else { return }
     let current = now
-    timer = loop.startTimer(
+    timer = loop.timers.start(
       afterMilliseconds: due > current ? due - current : 0
     ) { [weak self] in self?.timerFired() }
   }

@@ -91,6 +91,6 @@ struct UntakenMessages: ~Copyable {
     let body: ArraySlice<UInt8> = bytes[start + headBytes..<end]
     let length: Int = bytes[start..<start + headBytes].reduce(0) { $0 << 8 | Int($1) }
     guard length == body.count else { return nil }
-    return unsafe body.withUnsafeBytes { unsafe EventLoop.newMessage(copying: $0) }
+    return unsafe body.withUnsafeBytes { unsafe MessageMemory.newMessage(copying: $0) }
   }
 }

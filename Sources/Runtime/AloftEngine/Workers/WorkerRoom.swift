@@ -75,14 +75,13 @@ package final class EndWatches {
     loop.preconditionOnLoop()
     if !isHooked {
       isHooked = true
-      loop.addMailboxClosedHook { [weak self, unowned loop] id, reason in
+      loop.mailboxes.addClosedHook { [weak self, unowned loop] id, reason in
         self?.ended(id, reason, on: loop)
       }
     }
     // Once watched it can't end unheard.
-    guard EventLoop.watchMailbox(id) || loop.watchDraining(id) else {
-      return watch.notify(failures[id.slot] == id ? .failed : .gone)
-    }
+    guard MailboxAdmission.watch(id) || loop.mailboxes.watchDraining(id)
+    else { return watch.notify(failures[id.slot] == id ? .failed : .gone) }
     mailboxes[id.rawValue, default: Watchers()].append(watch)
   }
 
@@ -98,8 +97,10 @@ package final class EndWatches {
   /// On the connection's loop.
   package func add(_ watch: EndWatch, connection id: ConnectionID, on loop: EventLoop) {
     loop.preconditionOnLoop()
-    guard loop.watchConnection(id) else { return watch.notify(.gone) }
-    if watch.hearsFailures, unsafe loop.find(id)?.pointee.flags.contains(.peerEnded) == true {
+    guard loop.connections.mark(id, as: .watched) else { return watch.notify(.gone) }
+    if watch.hearsFailures,
+      unsafe loop.connections.find(id)?.pointee.flags.contains(.peerEnded) == true
+    {
       return watch.notify(.connection(.peer))
     }
     connections[id.rawValue, default: Watchers()].append(watch)
@@ -120,7 +121,7 @@ package final class EndWatches {
 
   private func ended(_ id: MailboxID, _ reason: MailboxCloseReason, on loop: EventLoop) {
     guard let told = mailboxes.removeValue(forKey: id.rawValue) else { return }
-    loop.callEach(told.all) { $1.notify(EndReason(reason)) }
+    loop.workList.callEach(told.all) { $1.notify(EndReason(reason)) }
   }
 
   /// A worker's handler has failed, and its mailbox goes on: links hear of it, monitors don't.
@@ -129,7 +130,7 @@ package final class EndWatches {
       return
     }
     mailboxes[id.rawValue]?.all = all.filter { !$0.hearsFailures }
-    loop.callEach(all.filter(\.hearsFailures)) { $1.notify(.failed) }
+    loop.workList.callEach(all.filter(\.hearsFailures)) { $1.notify(.failed) }
   }
 
   /// Nothing more will arrive on a connection, and its handler is about to be told: pools hear of
@@ -142,7 +143,7 @@ package final class EndWatches {
 
   func ended(_ id: ConnectionID, _ reason: CloseReason, on loop: EventLoop) {
     guard let told = connections.removeValue(forKey: id.rawValue) else { return }
-    loop.callEach(told.all) { $1.notify(.connection(reason)) }
+    loop.workList.callEach(told.all) { $1.notify(.connection(reason)) }
   }
 }
 
@@ -202,21 +203,5 @@ package final class EndWatch: @unchecked Sendable {
   @discardableResult
   package func cancel() -> Bool {
     !isTold.exchange(true, ordering: .acquiringAndReleasing)
-  }
-}
-
-extension EventLoop {
-  /// Has the end of a mailbox reported that takes no more, but is still being served.
-  func watchDraining(_ id: MailboxID) -> Bool {
-    guard let state = unsafe findMailbox(id) else { return false }
-    unsafe state.pointee.flags.insert(.watched)
-    return true
-  }
-
-  /// Has the connection's end reported to `EndWatches`. False when that has begun.
-  func watchConnection(_ id: ConnectionID) -> Bool {
-    guard id.loop == number, isAlive(id), let state = unsafe find(id) else { return false }
-    unsafe state.pointee.flags.insert(.watched)
-    return true
   }
 }

@@ -119,7 +119,7 @@ package final class WorkerStep: @unchecked Sendable {
   }
 
   private func detach() -> AsyncMailboxWorker? {
-    if let timer = timer.take(), loop.isRunning { loop.cancelTimer(timer) }
+    if let timer = timer.take(), loop.isRunning { loop.timers.cancel(timer) }
     guard worker != nil else { return nil }
     assert(loop.workers.steps[index] === self)
     let last: WorkerStep = loop.workers.steps.removeLast()

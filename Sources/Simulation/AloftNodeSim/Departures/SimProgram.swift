@@ -77,7 +77,7 @@ final class SimProgram: ChannelTaker {
   private func later(ms: ClosedRange<Int>, on loop: EventLoop? = nil, _ body: @escaping () -> Void)
   {
     let delay = UInt64(sim.world.random.in(ms))
-    _ = (loop ?? node.loop).startTimer(afterMilliseconds: delay) { [self] in
+    _ = (loop ?? node.loop).timers.start(afterMilliseconds: delay) { [self] in
       if !isKilled { body() }
     }
   }
@@ -89,7 +89,8 @@ final class SimProgram: ChannelTaker {
     let loop: EventLoop = process.loops[process.loops.count - 1]
     sim.world.perform(on: loop) { [self] in
       do {
-        let id: MailboxID = try loop.openMailbox(MailboxLimits(capacity: 4), handler: Inbox(ledger))
+        let id: MailboxID = try loop.mailboxes.open(
+          MailboxLimits(capacity: 4), handler: Inbox(ledger))
         unsafe try Array("\(host)".utf8).withUnsafeBytes {
           unsafe try process.names.register(.name(process.names.hashed($0)), .mailbox(id.rawValue))
         }

@@ -125,7 +125,7 @@ final class SimSuspendingAccount: EntityBehavior, @unchecked Sendable {
   private func finishSoon() {
     let finish: @Sendable () -> Void = { [worker] in worker.finish(.success([])) }
     let delay = UInt64(sim.world.random.in(1...10))
-    if sim.chance(70) || worker.home.startTimer(afterMilliseconds: delay, finish) == nil {
+    if sim.chance(70) || worker.home.timers.start(afterMilliseconds: delay, finish) == nil {
       finish()
     }
   }

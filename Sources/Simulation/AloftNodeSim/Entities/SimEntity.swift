@@ -75,6 +75,6 @@ final class SimEntity: EntityBehavior, @unchecked Sendable {
   private func later(_ body: @escaping @Sendable () -> Void) {
     guard story.sim.chance(70) else { return body() }
     let delay = UInt64(story.sim.world.random.in(1...(story.sim.chance(15) ? 300 : 20)))
-    _ = worker.home.startTimer(afterMilliseconds: delay, body)
+    _ = worker.home.timers.start(afterMilliseconds: delay, body)
   }
 }
