@@ -39,7 +39,7 @@ package struct Acceptor {
   private static var pauseMs: UInt64 { 100 }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.acceptorStorage }
     nonmutating _modify { yield &loop.acceptorStorage }
   }

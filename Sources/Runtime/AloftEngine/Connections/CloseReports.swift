@@ -29,7 +29,7 @@ struct CloseReports {
   private static var promptMax: Int { 16 }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.closeReportStorage }
     nonmutating _modify { yield &loop.closeReportStorage }
   }

@@ -23,7 +23,7 @@ package struct ConnectionEviction {
   private static var evictedAtOnce: Int { 64 }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.evictionStorage }
     nonmutating _modify { yield &loop.evictionStorage }
   }

@@ -10,7 +10,7 @@ package struct ConnectionReader {
   }
 
   @usableFromInline let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.readerStorage }
     nonmutating _modify { yield &loop.readerStorage }
   }

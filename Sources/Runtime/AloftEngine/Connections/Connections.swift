@@ -21,14 +21,14 @@ package struct Connections {
   }
 
   @usableFromInline let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.connectionStorage }
     nonmutating _modify { yield &loop.connectionStorage }
   }
 
   @inlinable init(loop: EventLoop) { self.loop = loop }
 
-  package var table: ConnectionTable { _read { yield storage.table } }
+  @inline(__always) package var table: ConnectionTable { _read { yield storage.table } }
   package var count: Int { storage.table.count }
   var lastGeneration: UInt32 { storage.lastGeneration }
 

@@ -14,7 +14,7 @@ package struct FrameDecoder {
   package static var batchBytesMax: Int { 32_704 }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.framingStorage }
     nonmutating _modify { yield &loop.framingStorage }
   }

@@ -41,6 +41,11 @@ package struct OutputBatch {
     fileprivate var writable: [UInt32] = []
 
     init(firstNumber: UInt32) { number = firstNumber }
+
+    @inline(__always) fileprivate mutating func swapBuffers() {
+      swap(&buffer, &spare)
+      number &+= 1
+    }
   }
 
   fileprivate static var operationsMax: Int { 1_024 }
@@ -52,7 +57,7 @@ package struct OutputBatch {
   package static var stagedBytesMax: Int { 1_024 }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.outputStorage }
     nonmutating _modify { yield &loop.outputStorage }
   }
@@ -258,13 +263,5 @@ package struct OutputBatch {
       unsafe loop.timeouts.update(slot, state)
     }
     unsafe loop.reader.pauseAboveHighWater(slot, state)
-  }
-}
-
-extension OutputBatch.Storage {
-  @inline(__always)
-  fileprivate mutating func swapBuffers() {
-    swap(&buffer, &spare)
-    number &+= 1
   }
 }

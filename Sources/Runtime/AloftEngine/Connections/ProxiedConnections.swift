@@ -10,7 +10,7 @@ struct ProxiedConnections {
   }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.proxyStorage }
     nonmutating _modify { yield &loop.proxyStorage }
   }

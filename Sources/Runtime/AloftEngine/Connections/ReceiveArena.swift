@@ -25,7 +25,7 @@ package struct ReceiveArena {
   private static var issuedAtOnce: UInt32 { 1 << 12 }
 
   @usableFromInline let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.arenaStorage }
     nonmutating _modify { yield &loop.arenaStorage }
   }

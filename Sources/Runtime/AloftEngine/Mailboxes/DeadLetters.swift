@@ -13,7 +13,7 @@ struct DeadLetters {
   }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.deadLetterStorage }
     nonmutating _modify { yield &loop.deadLetterStorage }
   }

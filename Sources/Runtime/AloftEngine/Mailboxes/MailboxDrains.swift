@@ -36,7 +36,7 @@ struct MailboxDrains {
   }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.drainStorage }
     nonmutating _modify { yield &loop.drainStorage }
   }

@@ -10,7 +10,7 @@ package struct MailboxFeeders {
   }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.feederStorage }
     nonmutating _modify { yield &loop.feederStorage }
   }

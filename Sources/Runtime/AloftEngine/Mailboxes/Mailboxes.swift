@@ -30,14 +30,14 @@ package struct Mailboxes {
   }
 
   @usableFromInline let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.mailboxStorage }
     nonmutating _modify { yield &loop.mailboxStorage }
   }
 
   @inlinable init(loop: EventLoop) { self.loop = loop }
 
-  var table: MailboxTable { _read { yield storage.table } }
+  @inline(__always) var table: MailboxTable { _read { yield storage.table } }
   @inline(__always) var gates: MailboxGates { storage.gates }
   package var count: Int { storage.table.count }
   /// The number of different sets of options that are in use.

@@ -19,7 +19,7 @@ package struct MessageDelivery {
   private static var prefetchedMax: Int { 16 }
 
   @usableFromInline let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.deliveryStorage }
     nonmutating _modify { yield &loop.deliveryStorage }
   }

@@ -13,7 +13,7 @@ package struct MessageRouter {
   }
 
   @usableFromInline let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.routerStorage }
     nonmutating _modify { yield &loop.routerStorage }
   }

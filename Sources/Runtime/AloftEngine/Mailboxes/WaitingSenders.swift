@@ -13,7 +13,7 @@ package struct WaitingSenders {
   }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.waiterStorage }
     nonmutating _modify { yield &loop.waiterStorage }
   }

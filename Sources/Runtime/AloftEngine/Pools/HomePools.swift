@@ -7,7 +7,7 @@ package struct HomePools {
   }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.homePoolStorage }
     nonmutating _modify { yield &loop.homePoolStorage }
   }

@@ -32,7 +32,7 @@ package struct Scheduler {
   private static var bytesPerYield: Int { 64 << 10 }
 
   @usableFromInline let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.schedulerStorage }
     nonmutating _modify { yield &loop.schedulerStorage }
   }

@@ -23,7 +23,7 @@ package struct WorkList {
   private static var depthMax: Int { 16 }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.workListStorage }
     nonmutating _modify { yield &loop.workListStorage }
   }

@@ -8,7 +8,7 @@ package protocol SecureChannel: AnyObject {
   func shakeHands() -> SecureStep
   /// Decrypts into `memory`; returns how many bytes, and what follows them.
   func read(into memory: UnsafeMutableRawBufferPointer) -> (count: Int, then: SecureStep)
-  /// Encrypts at most `TLSRecords.recordBytes`; false when the connection is broken.
+  /// Encrypts one record of at most 16 KiB; false when the connection is broken.
   func write(_ bytes: UnsafeRawBufferPointer) -> Bool
   /// Tells the peer that nothing more follows.
   func finishWriting()

@@ -14,7 +14,7 @@ package struct TLSHandshakes {
   }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.handshakeStorage }
     nonmutating _modify { yield &loop.handshakeStorage }
   }

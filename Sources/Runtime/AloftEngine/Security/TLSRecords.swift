@@ -46,7 +46,7 @@ package struct TLSRecords {
   private static var inputBytes: Int { 64 << 10 }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.recordStorage }
     nonmutating _modify { yield &loop.recordStorage }
   }

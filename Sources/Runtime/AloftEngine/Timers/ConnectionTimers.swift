@@ -8,7 +8,7 @@ package final class ConnectionTimers {
 
   init(_ loop: EventLoop) { self.loop = loop }
 
-  /// As `EventLoop.startUserTimer`. Nil if the connection has ended.
+  /// As `Timers.startForProgram`. Nil if the connection has ended.
   package func start(
     for id: ConnectionID, afterMilliseconds delay: UInt64, period: UInt32,
     _ body: @escaping () -> Void

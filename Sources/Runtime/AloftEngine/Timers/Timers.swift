@@ -31,7 +31,7 @@ package struct Timers {
   static var lateFiringsMax: UInt64 { 16 }
 
   @usableFromInline let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.timerStorage }
     nonmutating _modify { yield &loop.timerStorage }
   }

@@ -19,7 +19,7 @@ struct InboxReader {
   private static var overflowTakesMax: Int { 8 }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.inboxReaderStorage }
     nonmutating _modify { yield &loop.inboxReaderStorage }
   }

@@ -21,7 +21,7 @@ struct LateWork {
   private static var itemsMax: Int { 65_536 }
 
   let loop: EventLoop
-  private var storage: Storage { _read { yield loop.lateWorkStorage } }
+  @inline(__always) private var storage: Storage { _read { yield loop.lateWorkStorage } }
 
   var isServedByCurrentThread: Bool {
     storage.thread.load(ordering: .relaxed) == ThreadLocal.address

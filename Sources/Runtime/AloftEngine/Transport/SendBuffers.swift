@@ -27,7 +27,7 @@ struct SendBuffers {
   private static var idlePollsMax: Int { 64 }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.sendBufferStorage }
     nonmutating _modify { yield &loop.sendBufferStorage }
   }

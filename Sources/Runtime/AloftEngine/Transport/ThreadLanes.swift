@@ -36,7 +36,7 @@ package struct ThreadLanes {
   private static var bytes: Int { ThreadLane.countMax * ThreadLane.bytes }
 
   let loop: EventLoop
-  private var storage: Storage {
+  @inline(__always) private var storage: Storage {
     _read { yield loop.threadLaneStorage }
     nonmutating _modify { yield &loop.threadLaneStorage }
   }

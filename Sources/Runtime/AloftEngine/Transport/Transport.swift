@@ -39,8 +39,8 @@ package struct Transport {
 
   let loop: EventLoop
 
-  package var rings: LoopInbox { _read { yield loop.transportStorage.rings } }
-  var overflow: OverflowStack { _read { yield loop.transportStorage.overflow } }
+  @inline(__always) package var rings: LoopInbox { _read { yield loop.transportStorage.rings } }
+  @inline(__always) var overflow: OverflowStack { _read { yield loop.transportStorage.overflow } }
   @inline(__always) var cells: InlineCells { loop.transportStorage.cells }
 
   // MARK: Jobs
