@@ -115,6 +115,26 @@ struct ReturningStories {
     withExtendedLifetime(old) { scene.end() }
   }
 
+  @Test("A shutdown opens the waiting arrivals, however long the reports before them take")
+  func shutdownOpensArrivalsBehindSlowReports() throws {
+    let scene = try Scene()
+    let server: Script = Self.serve(scene, .oneLoop)[0]
+    let old: [SimPeer] = Self.connect(Self.crowd, scene)
+    scene.run(20)
+    var new: [SimPeer] = []
+    let reportNanoseconds = UInt64(3_000_000_000 / Self.crowd)
+    server.onClosed = { _, _ in scene.world.spend(nanoseconds: reportNanoseconds) }
+    scene.on(scene.loop, run: 50) {
+      for id in server.ids { scene.loop.connections.reset(id) }
+      new = Self.connect(10, scene)
+    }
+    #expect(server.ids.count == Self.crowd)
+    scene.on(scene.loop, run: 5_000) { RuntimeShutdown.begin(scene.loops, within: 60_000) }
+    #expect(server.ids.count == Self.crowd + 10)
+    #expect(new.allSatisfy { $0.error == 0 })
+    withExtendedLifetime(old) { scene.end() }
+  }
+
   @Test func blockedLoopHoldsArrivalsUpForASecond() throws {
     let scene = try Scene(loops: 2)
     let servers: [Script] = Self.serve(scene, .ownListeners)

@@ -35,7 +35,7 @@ extension EventLoop {
     workList.run()
     shutdown.loopEnds()
     workers.loopEnds()
-    acceptor.closeAll()
+    acceptor.closeAll(admitsWaiting: false) { _ in true }
     unsafe connections.table.forEachSlot { unsafe connections.drop($0, $1, .shutdown) }
     unsafe mailboxes.table.forEachSlot { unsafe mailboxes.end($0, $1, reason: .shutdown) }
     settle()

@@ -77,7 +77,7 @@ package final class EventLoop: @unchecked Sendable {
   package var onMailboxFailed: ((MailboxID, any Error) -> Void)?
   package private(set) lazy var descriptorWatches: DescriptorWatches = .init(self)
   package private(set) lazy var blockingJobs: BlockingJobs = .init(self)
-  package private(set) lazy var connectionTimers: ConnectionTimers = .init(self)
+  package private(set) lazy var connectionTimers: ProgramConnectionTimers = .init(self)
   private(set) lazy var roomLine: RoomLine = .init(self)
   private(set) lazy var outputReserve: OutputReserve = .init(self)
 
@@ -176,7 +176,7 @@ package final class EventLoop: @unchecked Sendable {
   /// Makes the loop unreachable by its number, and waits for the threads that are still using it.
   private func detachThreads() {
     unsafe entry.pointee.receiver.store(0, ordering: .sequentiallyConsistent)
-    ForeignThread.waitUntilGone(from: number)
+    ForeignThread.Visits(to: number).waitForEnd()
     threadLanes.discardAll()
   }
 

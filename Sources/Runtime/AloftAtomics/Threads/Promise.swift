@@ -76,7 +76,7 @@ extension Promise where Value: Sendable {
   ///
   /// ```swift
   /// let count = await Promise.value(ended: 0) { promise in
-  ///   loop.executeUnrefused { promise.complete(loop.connectionCount) }
+  ///   loop.executeUnrefused { promise.complete(loop.connections.count) }
   /// }
   /// ```
   @inlinable

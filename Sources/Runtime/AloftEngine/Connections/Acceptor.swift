@@ -95,9 +95,7 @@ package struct Acceptor {
     if handler(of: index) === owner { close(index) }
   }
 
-  func closeAll(
-    admitsWaiting: Bool = false, where isChosen: (ConnectionHandler) -> Bool = { _ in true }
-  ) {
+  func closeAll(admitsWaiting: Bool, where isChosen: (ConnectionHandler) -> Bool) {
     for index in indices(where: isChosen) { close(index, admitsWaiting: admitsWaiting) }
   }
 

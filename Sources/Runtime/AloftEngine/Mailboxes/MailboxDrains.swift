@@ -72,14 +72,14 @@ struct MailboxDrains {
       let (sibling, fence) = (loop.siblings[position], Fence(loop))
       sibling.executeUnrefused { [unowned sibling] in fence.turnAround(on: sibling) }
     }
-    fenceThreads()
+    fenceThreads(after: ForeignThread.Visits(to: loop.number))
   }
 
-  /// A thread that has found the gate open may still be about to push. Once no thread is using this
-  /// loop, all of their messages precede the fence in the shared queue.
-  private func fenceThreads() {
-    guard loop.threadLanes.tryCloseAll(), !ForeignThread.isAnybody(with: loop.number)
-    else { return loop.timers.startReserved { $0.drains.fenceThreads() } }
+  /// A thread that has found the gate open may still be about to push. After those visits,
+  /// all of their messages precede the fence in the shared queue.
+  private func fenceThreads(after visits: ForeignThread.Visits) {
+    guard loop.threadLanes.tryCloseAll(), visits.haveEnded
+    else { return loop.timers.startReserved { $0.drains.fenceThreads(after: visits) } }
     let item: UInt = LoopJob.makeItem { [unowned loop] in loop.drains.fenceReturned() }
     loop.transport.sendShared(item)
     loop.noteWork()

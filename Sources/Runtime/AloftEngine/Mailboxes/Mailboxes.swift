@@ -214,7 +214,7 @@ package struct Mailboxes {
     unsafe table.forEachSlot { _ = unsafe stopAdmitting($0, $1) }
     // A thread that has found a gate open may still be about to push.
     loop.threadLanes.closeAll()
-    ForeignThread.waitUntilGone(from: loop.number)
+    ForeignThread.Visits(to: loop.number).waitForEnd()
   }
 
   /// Returns false if the mailbox had already stopped.

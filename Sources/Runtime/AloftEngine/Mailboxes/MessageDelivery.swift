@@ -255,7 +255,7 @@ package struct MessageDelivery {
     if flags.contains(.bounded), count > 0 {
       unsafe loop.waitingSenders.release(credits: UInt32(count), slot, state)
     }
-    if flags.contains(.aboveHigh),
+    if unsafe state.pointee.flags.contains(.aboveHigh),
       unsafe state.pointee.queue.load <= Int(loop.mailboxes.options(of: state).lowWater)
     {
       unsafe loop.feeders.setPressure(slot, state, isHigh: false)

@@ -23,6 +23,11 @@ extension Names {
         return members.count
       }
     }
+    // A report calls the program's logger, for which no drain may have to wait.
+    if broadcast.hasMissedMailbox, completion == nil {
+      loops[0].limits.report(
+        "capacity", "a full mailbox has missed a broadcast; one with a timeout would have waited")
+    }
     tally?.finish(members: members ?? 0)
     return (broadcast.accepted, members ?? 0)
   }
@@ -43,6 +48,7 @@ private struct GroupBroadcast: ~Copyable {
   /// Whether full mailboxes keep the message. Nil until the first one is found.
   var hasPromise: Bool?
   var accepted: Int = 0
+  var hasMissedMailbox: Bool = false
 
   mutating func send(to members: MembersByLoop) {
     let sender: EventLoop? = .current
@@ -130,10 +136,8 @@ private struct GroupBroadcast: ~Copyable {
     if hasPromise == true, target.loop != nil {
       let id = MailboxID(rawValue: target.rawValue)
       if WaitingSenders.sendPromised(message.share(), to: id, priority) { countAccepted() }
-    } else if tally == nil {
-      // A caller with a completion learns from the counts that members were missed.
-      names.loops[0].limits.report(
-        "capacity", "a full mailbox has missed a broadcast; one with a timeout would have waited")
+    } else {
+      hasMissedMailbox = true
     }
   }
 }

@@ -278,10 +278,10 @@ package final class LoopShutdown {
       if listener == nil { loop.driver.keepLingering() }
       time = (loop.nowMs.saturatingMinus(moment.limitMs - moment.leftMs), moment.limitMs)
     case .pause:
-      loop.acceptor.closeAll(where: closesListener)
+      loop.acceptor.closeAll(admitsWaiting: true, where: closesListener)
       drain.stopRequests()
     case .requests:
-      loop.acceptor.closeAll(where: closesListener)
+      loop.acceptor.closeAll(admitsWaiting: true, where: closesListener)
       drain.tell(clients, isHurried: !moment.wasQuiet)
     case .cancellation:
       cancelTasks()
@@ -301,7 +301,7 @@ package final class LoopShutdown {
       noteCutOff(\.leases, loop.homePools.all.reduce(0) { $0 + $1.statistics().waiting })
       for pool in loop.homePools.all { pool.drainAtShutdown() }
     case .connections:
-      loop.acceptor.closeAll { _ in true }
+      loop.acceptor.closeAll(admitsWaiting: true) { _ in true }
       drain.tell(.all)
     case .refusal:
       loop.mailboxes.stopAdmitting()

@@ -20,7 +20,7 @@ package final class ForeignSender {
 
   private struct Desk: ~Copyable {
     /// By the loop's number.
-    var outboxes = SendBufferTable()
+    var buffers = SendBufferTable()
     var creditCache = CreditCache()
     /// Made for the first `newMessage`.
     var memory: MessagePool?
@@ -30,7 +30,7 @@ package final class ForeignSender {
     self.loops = loops
     unsafe desk = .allocate(capacity: 1)
     unsafe desk.initialize(to: Desk())
-    for loop in loops { unsafe desk.pointee.outboxes.add(loop) }
+    for loop in loops { unsafe desk.pointee.buffers.add(loop) }
   }
 
   deinit {
@@ -53,7 +53,7 @@ package final class ForeignSender {
   package func send(
     _ shared: MessageBlock, to id: MailboxID, priority: UInt8 = 1
   ) -> SendResult {
-    guard id.node == 0, let box = unsafe desk.pointee.outboxes.find(id.loop)
+    guard id.node == 0, let box = unsafe desk.pointee.buffers.find(id.loop)
     else { return MessageRouter.send(shared, to: id, priority: priority) }
     let count = unsafe shared.header.pointee.count
     if count <= MessagePacket.messageBytesMax, !shared.hasAttachment {
@@ -77,7 +77,7 @@ package final class ForeignSender {
     copying bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8 = 1
   ) -> SendResult {
     guard id.node == 0, bytes.count <= MessagePacket.messageBytesMax,
-      let box = unsafe desk.pointee.outboxes.find(id.loop)
+      let box = unsafe desk.pointee.buffers.find(id.loop)
     else {
       let block = unsafe MessageMemory.newMessage(copying: bytes)
       let result = send(block, to: id, priority: priority)
@@ -172,7 +172,7 @@ package final class ForeignSender {
   /// Hands over what is gathered, and gives back what it kept of bounded mailboxes' room.
   package func flush() {
     for loop in loops {
-      guard let box = unsafe desk.pointee.outboxes.find(loop.number) else { continue }
+      guard let box = unsafe desk.pointee.buffers.find(loop.number) else { continue }
       if unsafe box.pointee.count > 0 { unsafe push(box) }
     }
     if unsafe desk.pointee.creditCache.listedCount > 0 {

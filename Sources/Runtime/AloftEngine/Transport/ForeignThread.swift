@@ -11,8 +11,10 @@ import Synchronization
 @safe
 final class ForeignThread: @unchecked Sendable {
   // @unchecked: `next` is written once, before the record is published; the rest is atomic.
-  /// One more than the number of the loop that the thread is about to use; 0 for none.
+  /// The bits of `loopMask` hold one more than the number of the loop that the thread is about to
+  /// use, or 0. The higher bits count the visits that have ended.
   private let visiting = Atomic<Int>(0)
+  private static var loopMask: Int { 0x1FF }
   private let isTaken = Atomic<Bool>(true)
   private let padding: (UInt64, UInt64, UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0, 0, 0)
   private var next: Unmanaged<ForeignThread>?
@@ -105,8 +107,9 @@ final class ForeignThread: @unchecked Sendable {
     return unsafe record._withUnsafeGuaranteedRef { record in
       // Work that a loop left behind may run within a visit, and begin one of its own.
       let before = record.visiting.load(ordering: .relaxed)
-      record.visiting.store(number + 1, ordering: .sequentiallyConsistent)
-      defer { record.visiting.store(before, ordering: .releasing) }
+      record.visiting.store(before & ~loopMask | (number &+ 1), ordering: .sequentiallyConsistent)
+      let after: Int = before & loopMask == 0 ? before &+ loopMask &+ 1 : before
+      defer { record.visiting.store(after, ordering: .releasing) }
       let address = unsafe LoopTable.entries[number].receiver
         .load(ordering: .sequentiallyConsistent)
       guard let pointer = unsafe UnsafeRawPointer(bitPattern: address) else { return nil }
@@ -114,31 +117,27 @@ final class ForeignThread: @unchecked Sendable {
     }
   }
 
-  /// Whether a thread is with the loop that may have seen what was so before this call.
-  static func isAnybody(with number: Int) -> Bool {
-    atomicMemoryFence(ordering: .sequentiallyConsistent)
-    var at = all.load(ordering: .sequentiallyConsistent)
-    while let pointer = unsafe UnsafeRawPointer(bitPattern: at) {
-      let (isWithIt, next) = unsafe Unmanaged<ForeignThread>.fromOpaque(pointer)
-        ._withUnsafeGuaranteedRef {
-          unsafe ($0.visiting.load(ordering: .sequentiallyConsistent) == number + 1, $0.next)
-        }
-      if isWithIt { return true }
-      at = unsafe UInt(bitPattern: next?.toOpaque())
-    }
-    return false
-  }
+  /// The visits that threads are paying to a loop at one moment. Later visits don't count, so busy
+  /// senders can't keep these from ending.
+  struct Visits {
+    private var marks: [(thread: ForeignThread, mark: Int)] = []
 
-  /// Returns when each thread that is with the loop has left it once.
-  static func waitUntilGone(from number: Int) {
-    atomicMemoryFence(ordering: .sequentiallyConsistent)
-    var at = all.load(ordering: .sequentiallyConsistent)
-    while let pointer = unsafe UnsafeRawPointer(bitPattern: at) {
-      let next = unsafe Unmanaged<ForeignThread>.fromOpaque(pointer)._withUnsafeGuaranteedRef {
-        while $0.visiting.load(ordering: .sequentiallyConsistent) == number + 1 { sched_yield() }
-        return unsafe $0.next
+    /// Finds every thread that may have seen what was true before this call.
+    init(to number: Int) {
+      atomicMemoryFence(ordering: .sequentiallyConsistent)
+      let first = unsafe UnsafeRawPointer(bitPattern: all.load(ordering: .sequentiallyConsistent))
+      var next: Unmanaged<ForeignThread>? = unsafe first.map { unsafe .fromOpaque($0) }
+      while let thread: ForeignThread = unsafe next?.takeUnretainedValue() {
+        let mark: Int = thread.visiting.load(ordering: .sequentiallyConsistent)
+        if mark & loopMask == number + 1 { marks.append((thread, mark)) }
+        unsafe next = thread.next
       }
-      at = unsafe UInt(bitPattern: next?.toOpaque())
     }
+
+    var haveEnded: Bool {
+      marks.allSatisfy { $0.thread.visiting.load(ordering: .acquiring) != $0.mark }
+    }
+
+    func waitForEnd() { while !haveEnded { sched_yield() } }
   }
 }

@@ -29,7 +29,7 @@ final class OverflowStack: Sendable {
   /// regard to what it has pushed itself.
   var isEmpty: Bool { head.load(ordering: .sequentiallyConsistent) == 0 }
 
-  /// The words from siblings' outboxes that haven't been handed out.
+  /// The words from siblings' send buffers that haven't been handed out.
   var siblingCount: Int { ofSiblings.load(ordering: .relaxed) }
   /// All other such words.
   var threadCount: Int { ofThreads.load(ordering: .relaxed) }

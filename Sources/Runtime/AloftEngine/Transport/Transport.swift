@@ -2,12 +2,12 @@ package import AloftAtomics
 import AloftQueue
 import Synchronization
 
-/// Carries items to one loop from all threads. Any thread may call its methods, and none blocks.
+/// Carries items to one loop from all other threads. Any thread may send, and never blocks.
 ///
-/// **The ordering guarantee: a loop accepts the messages, broadcasts and jobs of one sender in the
-/// order in which they were sent, whichever way each of them takes.** A sender is a thread, another
-/// loop, or a task, even if that changes threads. To accept a job is to run it, and to accept a
-/// message is to put it into its mailbox.
+/// **The ordering guarantee: a loop accepts the messages, broadcasts and closures of one sender in
+/// the order in which they were sent, whichever way each of them takes.** A sender is a thread, a
+/// `MailboxSender`, another loop, or a task, even if that changes threads. To accept a closure is
+/// to run it, and to accept a message is to put it into its mailbox.
 ///
 /// The inbox has these ways, and `InboxReader` merges them:
 /// - A ring for each sibling, which that loop fills from its `SendBuffers`.

@@ -1,7 +1,7 @@
 import AloftAtomics
 
 /// The program's timers that end with a connection of one loop. Used on the loop's thread only.
-package final class ConnectionTimers {
+package final class ProgramConnectionTimers {
   private unowned let loop: EventLoop
   /// Some may have ended. Those are left out whenever a list would have to grow.
   private var timers: [ConnectionID: [TimerID]] = [:]
