@@ -187,7 +187,7 @@ let runtime: [Target] = [
   module("AloftPool", ["AloftAtomics"]),
   module("AloftSupervision", ["AloftAtomics"]),
   // HTTP/1.1 and WebSocket, as bytes in and events out.
-  module("AloftHTTPCodec"),
+  module("AloftHTTPCodec", ["CAloftSystem"]),
   // JSON and its `Codable` coders, for the tool server, stored values and operators' pages.
   module("AloftJSONCodec", ["AloftAtomics", "AloftHTTPCodec"]),
   module("AloftEngine", ["AloftPool", "AloftQueue", "AloftRegistry", "AloftSupervision"]),

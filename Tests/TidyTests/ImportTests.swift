@@ -58,6 +58,7 @@ struct ImportTests {
     case "AloftSession": ["AloftAtomics", "AloftMembership"]
     // Members, their roles and what becomes of proposals are the membership's words.
     case "AloftRaft": ["AloftMembership", "CAloftSystem"]
+    case "AloftHTTPCodec": ["CAloftSystem"]
     case "AloftJSONCodec": ["AloftAtomics", "AloftHTTPCodec", "Synchronization"]
     // No C, no clock, no socket, no random source, and not each other.
     case let name where logic.contains(String(name)): ["AloftAtomics", "Synchronization"]

@@ -1,5 +1,5 @@
 // What the hot path needs and Swift lacks: prefetches, thread-local variables, vector loads of
-// shared memory, CRC instructions, hints for ThreadSanitizer.
+// shared memory, CRC instructions, a validator of UTF-8, hints for ThreadSanitizer.
 #ifndef ALOFT_INTRINSICS_H
 #define ALOFT_INTRINSICS_H
 
@@ -92,6 +92,13 @@ static inline void aloft__prefetch_for_writing(uintptr_t address) {
 // Continues the CRC-32C `sum` over the bytes. Returns false, and leaves it as it is, on a processor
 // that has no instruction for it.
 bool aloft__crc32c(uint32_t *sum, const void *bytes, size_t count);
+
+// The length of a prefix that consists of whole, valid UTF-8 characters. It ends at most 132 bytes
+// before the first error or the end, so the caller has to validate the rest.
+size_t aloft__utf8_prefix(const void *bytes, size_t count);
+
+// The same without the instructions that only some processors have.
+size_t aloft__utf8_prefix_portable(const void *bytes, size_t count);
 
 #ifdef __x86_64__
 // Bit n is set if the low half of word n is `value`, for six words. Other threads may write them:

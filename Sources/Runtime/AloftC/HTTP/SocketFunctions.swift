@@ -159,7 +159,7 @@ private func isText(
   switch Int(kind) {
   case ALOFT_WEBSOCKET_BINARY: return false
   case ALOFT_WEBSOCKET_TEXT:
-    guard unsafe (try? UTF8Span(validating: bytes.bindMemory(to: UInt8.self).span)) != nil else {
+    guard unsafe bytes.bindMemory(to: UInt8.self).span.validUTF8Prefix.count == bytes.count else {
       throw AloftError(ALOFT_EINVAL, "the text isn't valid UTF-8")
     }
     return true
