@@ -31,10 +31,25 @@ extension AsyncConnection {
       }
 
       public mutating func next() async throws -> String? {
+        if let line: String = try takeLine() { return line }
+        return try await waitForLine()
+      }
+
+      /// The same as `next()`, for `for try await`. It is inlined, so that a line which has arrived
+      /// costs no switch of executors.
+      @inlinable @inline(__always)
+      public mutating func next(isolation actor: isolated (any Actor)?) async throws -> String? {
+        if actor == nil, let line: String = try takeLine() { return line }
+        return try await waitForLine()
+      }
+
+      @usableFromInline
+      func takeLine() throws -> String? { try reader.takeWithoutWaiting() }
+
+      @usableFromInline
+      nonisolated(nonsending) func waitForLine() async throws -> String? {
         defer { extendLifetime(keeper) }
-        let loop: EventLoop = reader.stream.eventLoop
-        if loop.isTimeToYield(after: 64) { await loop.pass() }
-        return try await reader.next(on: loop)
+        return try await reader.next()
       }
     }
 

@@ -10,6 +10,8 @@ final class InputLines: LoopStream, @unchecked Sendable {
   /// The beginning of a line, for as long as a task waits for its end.
   private var begun: [UInt8] = []
   private var reader: StreamReader<String>?
+  /// Only the reading task uses this.
+  private var mustYield: Bool = false
   var waitCount: UInt32 = 0
 
   init(_ stream: ConnectionStream, bytesMax: Int) {
@@ -17,19 +19,33 @@ final class InputLines: LoopStream, @unchecked Sendable {
     self.bytesMax = bytesMax
   }
 
-  /// Any thread: waits for the next line; nil at the end.
-  nonisolated(nonsending) func next(on loop: EventLoop) async throws -> String? {
-    if loop.mayParkTask {
-      stream.checkSoleReader()
-      if let line: String = try take() { return line }
-      putBack()
-    }
+  /// Any thread: returns a line that has arrived, if the task runs on the loop and may go on.
+  func takeWithoutWaiting() throws(AloftError) -> String? {
+    guard stream.eventLoop.mayParkTask else { return nil }
+    mustYield = stream.eventLoop.isTimeToYield(after: 64)
+    return mustYield ? nil : try takeWholeLine()
+  }
+
+  /// Any thread: waits for the next line; nil at the end. It leaves the caller's actor, whose other
+  /// calls a peer that keeps sending would delay.
+  @concurrent func next() async throws -> String? {
+    let loop: EventLoop = stream.eventLoop
+    if exchange(&mustYield, with: false) || loop.isTimeToYield(after: 64) { await loop.pass() }
+    if loop.mayParkTask, let line: String = try takeWholeLine() { return line }
     guard loop.isCurrent, stream.hasCancelledTask else { return try await read(on: loop) }
     // Everything has arrived, so this wait ends by itself.
     return try await Reply.value(ended: .failure(AloftError.runtimeClosed)) { reply in
       waitCount &+= 1
       wait(.remote(reply))
     }.get()
+  }
+
+  /// Returns the next line if it has arrived, and otherwise leaves the input as it is.
+  private func takeWholeLine() throws(AloftError) -> String? {
+    stream.checkSoleReader()
+    if let line: String = try take() { return line }
+    putBack()
+    return nil
   }
 
   func wait(_ reader: StreamReader<String>) {
