@@ -54,45 +54,6 @@ enum FieldList {
     while reader.remaining > 0 { pieces.append(try Piece(&reader)) }
     return pieces
   }
-
-  /// `state` with the fields of `patch` set or removed: its first `kept` bytes remain, and `rest`
-  /// follows. Nil when it isn't a list of fields; the patch was checked before.
-  static func patched(
-    _ state: UnsafeRawBufferPointer, _ patch: [Piece]
-  ) -> (kept: Int, rest: [UInt8])? {
-    var writer = ByteWriter(capacity: 256)
-    var isPlaced = Array(repeating: false, count: patch.count)
-    var reader = unsafe ByteReader(state)
-    // The end of the last field that has changed, up to which all is written.
-    var changed: Int?
-    var (kept, start) = (state.count, 0)
-    // Existing fields keep their place, so that all nodes get the same bytes.
-    while reader.remaining > 0 {
-      guard let field = try? Piece(&reader) else { return nil }
-      let end = state.count - reader.remaining
-      defer { start = end }
-      // The last one with that name counts.
-      guard let position = patch.lastIndex(where: { $0.isNamed(as: field) }) else { continue }
-      if let changed {
-        unsafe writer.put(raw: UnsafeRawBufferPointer(rebasing: state[changed..<start]))
-      } else {
-        kept = start
-      }
-      changed = end
-      if unsafe patch[position].value != nil, !isPlaced[position] {
-        unsafe writer.put(raw: patch[position].whole)
-      }
-      isPlaced[position] = true
-    }
-    if let changed {
-      unsafe writer.put(raw: UnsafeRawBufferPointer(rebasing: state[changed...]))
-    }
-    for (position, field) in patch.enumerated() where !isPlaced[position] {
-      let isLast = patch.lastIndex { $0.isNamed(as: field) } == position
-      if isLast, unsafe field.value != nil { unsafe writer.put(raw: field.whole) }
-    }
-    return (kept, writer.take())
-  }
 }
 
 extension SessionField {

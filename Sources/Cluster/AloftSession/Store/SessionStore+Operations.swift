@@ -236,14 +236,12 @@ extension SessionStore {
     guard let fields = try? unsafe FieldList.pieces(view.body),
       fields.count <= FieldList.fieldsMax
     else { return Evaluation(SessionOutcome(.malformed, version: was), .none, number) }
-    guard let state = unsafe FieldList.patched(stateBytes(number), fields) else {
+    guard let patch = unsafe FieldPatch(fields, on: stateBytes(number)) else {
       return Evaluation(SessionOutcome(.notFields, version: was), .none, number)
     }
-    guard state.kept + state.rest.count <= Int(records[number].stateMax) else {
-      return tooLarge(number)
-    }
+    guard patch.byteCount <= Int(records[number].stateMax) else { return tooLarge(number) }
     capture(number)
-    unsafe state.rest.withUnsafeBytes { unsafe setState(number, keeping: state.kept, $0) }
+    setState(number, by: patch)
     return changed(number, view, version)
   }
 

@@ -338,27 +338,42 @@ package final class SessionStore {
 
   /// Replaces the record's state behind its first `kept` bytes by `bytes`.
   func setState(_ number: UInt32, keeping kept: Int, _ bytes: UnsafeRawBufferPointer) {
-    let front = Int(records[number].nameLength) + kept
+    unsafe rewriteState(number, length: kept + bytes.count) { old, new in
+      if let base = bytes.baseAddress {
+        unsafe (new + kept).copyMemory(from: base, byteCount: bytes.count)
+      }
+      guard let old = unsafe old, unsafe old != UnsafeRawPointer(new) else { return 0 }
+      unsafe new.copyMemory(from: old, byteCount: kept)
+      return kept
+    }
+  }
+
+  func setState(_ number: UInt32, by patch: FieldPatch) {
+    unsafe rewriteState(number, length: patch.byteCount, patch.apply)
+  }
+
+  /// Gives the state another length, in the same block if that is of the right size. `write` gets
+  /// the addresses of the old and the new state, and returns the number of bytes that it has moved.
+  @inline(__always)
+  private func rewriteState(
+    _ number: UInt32, length: Int, _ write: (UnsafeRawPointer?, UnsafeMutableRawPointer) -> Int
+  ) {
+    let nameBytes = Int(records[number].nameLength)
     let (old, oldBytes) = unsafe (records[number].block, records[number].blockBytes)
-    let newBytes = front + bytes.count
+    let newBytes = nameBytes + length
     addBytes(number, newBytes - oldBytes)
-    records[number].stateLength = UInt32(truncatingIfNeeded: kept + bytes.count)
+    records[number].stateLength = UInt32(truncatingIfNeeded: length)
     if let old = unsafe old, newBytes > 0,
       ByteSlabs.room(for: oldBytes) == ByteSlabs.room(for: newBytes)
     {
-      if let base = bytes.baseAddress {
-        unsafe (old + front).copyMemory(from: base, byteCount: bytes.count)
-      }
+      work.bytesMoved &+= unsafe write(old + nameBytes, old + nameBytes)
       return
     }
     var block: UnsafeMutableRawPointer?
     if newBytes > 0 {
       let fresh = unsafe slabs.take(newBytes)
-      if let old = unsafe old { unsafe fresh.copyMemory(from: old, byteCount: front) }
-      work.bytesMoved &+= front
-      if let base = bytes.baseAddress {
-        unsafe (fresh + front).copyMemory(from: base, byteCount: bytes.count)
-      }
+      if let old = unsafe old { unsafe fresh.copyMemory(from: old, byteCount: nameBytes) }
+      work.bytesMoved &+= unsafe write(old?.advanced(by: nameBytes), fresh + nameBytes)
       unsafe block = fresh
     }
     if let old = unsafe old { unsafe slabs.give(old, oldBytes) }

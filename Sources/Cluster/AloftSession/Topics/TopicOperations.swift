@@ -13,21 +13,23 @@ extension SessionStore {
       return SessionOutcome(.conflict, version: version)
     }
     guard let change: UnsafeRawBufferPointer = unsafe publication.change else { return nil }
-    var state: (kept: Int, rest: [UInt8]) = unsafe (0, publication.isPatch ? [] : Array(change))
+    var patch: FieldPatch?
     if publication.isPatch {
       guard let fields = try? unsafe FieldList.pieces(change), fields.count <= FieldList.fieldsMax
       else { return SessionOutcome(.malformed, version: version) }
-      guard let patched = unsafe FieldList.patched(stateBytes(number), fields) else {
-        return SessionOutcome(.notFields, version: version)
-      }
-      state = patched
+      patch = unsafe FieldPatch(fields, on: stateBytes(number))
+      guard patch != nil else { return SessionOutcome(.notFields, version: version) }
     }
-    guard state.kept + state.rest.count <= TopicChange.stateBytesMax else {
+    guard patch?.byteCount ?? change.count <= TopicChange.stateBytesMax else {
       return SessionOutcome(
         because: .tooLarge(limit: UInt64(TopicChange.stateBytesMax)), version: version)
     }
     capture(number)
-    unsafe state.rest.withUnsafeBytes { unsafe setState(number, keeping: state.kept, $0) }
+    if let patch {
+      setState(number, by: patch)
+    } else {
+      unsafe setState(number, keeping: 0, change)
+    }
     history.topic?.stateEvent = records[number].nextEvent + UInt64(publication.count) - 1
     // A state must not vanish because nobody has thought of the default.
     if !topic.hasChosenTimeout, records[number].idleMs == TopicName.usualIdleTimeoutMs {
@@ -44,9 +46,9 @@ extension SessionStore {
       guard let change: UnsafeRawBufferPointer = unsafe one.change else { return sum }
       var length: Int = change.count
       if one.isPatch, let fields = try? unsafe FieldList.pieces(change),
-        let patched = unsafe FieldList.patched(stateBytes(number), fields)
+        let patch = unsafe FieldPatch(fields, on: stateBytes(number))
       {
-        length = patched.kept + patched.rest.count
+        length = patch.byteCount
       }
       return sum + max(0, length - Int(records[number].stateLength))
     }
