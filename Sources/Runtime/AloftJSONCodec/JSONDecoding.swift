@@ -70,19 +70,25 @@ package final class JSONDecoding {
       return identical(tree.string(at: node))
     }
     if Value.self == Int.self {
-      return identical(try tree.shortInteger(at: node) ?? decoder.integer() as Int)
+      return identical(try Int.read(at: node, in: tree) ?? decoder.integer())
     }
-    if Value.self == Double.self { return identical(try Double(scalar: decoder)) }
+    if Value.self == Double.self {
+      return identical(try Double.read(at: node, in: tree) ?? Double(scalar: decoder))
+    }
     if Value.self == Bool.self {
       try require(.boolean, "true or false", for: Bool.self, at: node)
-      return identical(tree.text[tree[node].text.lowerBound] == UInt8(ascii: "t"))
+      return identical(Bool.read(at: node, in: tree) == true)
     }
     if tree[node].kind == .written, let reuse { return try reuse.take(at: decoder) }
     func read<Scalar: JSONScalar>(_: Scalar.Type) throws -> Value {
       identical(try Scalar(scalar: decoder))
     }
-    if StoredForm(of: Value.self) == .scalar, let type = Value.self as? any JSONScalar.Type {
-      return try read(type)
+    let form = StoredForm(of: Value.self)
+    if form == .scalar, let type = Value.self as? any JSONScalar.Type { return try read(type) }
+    if form == .array || form == .dictionary, noteElement == nil,
+      let all: Value = tree.scalars(at: node, form: form)
+    {
+      return all
     }
     return try Value(from: decoder)
   }

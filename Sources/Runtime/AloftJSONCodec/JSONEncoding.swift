@@ -80,35 +80,16 @@ package final class JSONEncoding {
     if let rules {
       try rules.encode(value, to: TreeEncoder(encoding: self, node: node))
     } else if Value.self == String.self {
-      put(identical(value, as: String.self), at: node)
+      tree.put(identical(value, as: String.self), at: node)
     } else if Value.self == Int.self {
-      put(identical(value, as: Int.self), at: node)
+      tree.put(identical(value, as: Int.self), at: node)
     } else if Value.self == Bool.self {
-      put(identical(value) ? "true" : "false", as: .boolean, at: node)
-    } else if Value.self == Double.self {
-      try identical(value, as: Double.self).encode(scalar: TreeEncoder(encoding: self, node: node))
+      tree.put(identical(value, as: Bool.self), at: node)
+    } else if Value.self == Double.self, identical(value, as: Double.self).isWritable {
+      tree.put(identical(value, as: Double.self), at: node)
     } else {
       try encodeByForm(value, at: node, isMember: isMember)
     }
-  }
-
-  private func put(_ string: String, at node: JSONTree.Index) {
-    var string: String = string
-    let start: Int = tree.text.count
-    string.withUTF8 { unsafe JSONTree.write(utf8: $0, to: &tree.text) }
-    tree.reset(node, to: .string, text: start..<tree.text.count)
-  }
-
-  private func put(_ integer: Int, at node: JSONTree.Index) {
-    let start: Int = tree.text.count
-    var rest: UInt = integer.magnitude
-    repeat {
-      tree.text.append(UInt8(ascii: "0") + UInt8(rest % 10))
-      rest /= 10
-    } while rest > 0
-    if integer < 0 { tree.text.append(UInt8(ascii: "-")) }
-    unsafe tree.text.withUnsafeMutableBufferPointer { unsafe $0[start...].reverse() }
-    tree.reset(node, to: .number, text: start..<tree.text.count)
   }
 
   private func encodeByForm<Value: Encodable>(
@@ -122,7 +103,7 @@ package final class JSONEncoding {
     switch form {
     case .scalar: if let type = Value.self as? any JSONScalar.Type { return try encode(type) }
     case .array, .set, .dictionary:
-      return try self.encode(value, form.order, at: node, isMember: isMember)
+      return try self.encode(value, form, at: node, isMember: isMember)
     case .instance: hasInstances = true
     case .other: break
     }
@@ -131,16 +112,21 @@ package final class JSONEncoding {
   }
 
   private func encode(
-    _ collection: some Encodable, _ order: JSONTree.Order, at node: JSONTree.Index, isMember: Bool
+    _ collection: some Encodable, _ form: StoredForm, at node: JSONTree.Index, isMember: Bool
   ) throws {
     let outer: CollectionReuse? = reuse.take()
     defer { reuse = outer }
     // Only a member's node is its own: a wrapper may add to the one that it passes on.
     if isMember, outer?.restore(collection, at: node, in: self) == true { return }
     let (nodeCount, isShared) = (tree.nodes.count, tree[node].count > 0)
-    try collection.encode(to: TreeEncoder(encoding: self, node: node))
-    if order != .positions, tree[node].kind == .array, !isShared {
-      tree.sortElements(of: node, as: order)
+    let isPlain: Bool =
+      (form == .array || form == .dictionary && keyTypes == nil) && tree[node].kind == .unset
+      && tree[node].level < JSONTree.depthMax
+    if !isPlain || !tree.putScalars(collection, at: node, form: form) {
+      try collection.encode(to: TreeEncoder(encoding: self, node: node))
+    }
+    if form != .array, tree[node].kind == .array, !isShared {
+      tree.sortElements(of: node, as: form.order)
     }
     if isMember, !hasInstances, tree.nodes.count - nodeCount >= CollectionReuse.nodesMin {
       outer?.keep(collection, at: node, in: tree)

@@ -7,6 +7,7 @@ extension JSONTree {
     self.init(text: bytes)
     guard range.count < Index.max else { throw JSONFault(reason: "it is too long", position: 0) }
     try unsafe bytes.withUnsafeBufferPointer { all throws(JSONFault) in
+      if range.count > 1_024 { unsafe reserveNodes(Self.estimateValues(in: all[range])) }
       var scanner = unsafe JSONScanner(UnsafeBufferPointer(rebasing: all[..<range.upperBound]))
       scanner.position = range.lowerBound
       scanner.skipSpace()
@@ -17,6 +18,21 @@ extension JSONTree {
       }
       try scanner.finish()
     }
+  }
+
+  /// Most values follow a comma, and some an opening bracket.
+  private static func estimateValues(in text: Slice<UnsafeBufferPointer<UInt8>>) -> Int {
+    var count: Int = 0
+    for start in unsafe stride(from: text.startIndex, to: text.endIndex - 128, by: 128) {
+      // A sum of one byte lets the compiler use vector instructions.
+      var sum: UInt8 = 0
+      for index in start..<start &+ 128 {
+        let byte: UInt8 = unsafe text.base[index]
+        sum &+= byte == UInt8(ascii: ",") || byte | 0x20 == UInt8(ascii: "{") ? 1 : 0
+      }
+      count &+= Int(sum)
+    }
+    return count
   }
 
   /// Takes a value without parts, or the beginning of one with parts, whose first it returns.
@@ -35,10 +51,12 @@ extension JSONTree {
       }
     reset(node, to: kind, text: start..<start)
     guard kind == .object || kind == .array else {
-      if allowsNaN, scanner.next == UInt8(ascii: "N") {
-        try scanner.word("NaN")
-      } else {
-        _ = try scanner.skipValue()
+      switch kind {
+      case .string: _ = try scanner.skipValue()
+      case .boolean: try scanner.word(scanner.next == UInt8(ascii: "t") ? "true" : "false")
+      case .null: try scanner.word("null")
+      case .number where allowsNaN && scanner.next == UInt8(ascii: "N"): try scanner.word("NaN")
+      default: try scanner.number()
       }
       return nil
     }
@@ -89,20 +107,9 @@ extension JSONTree {
     return hasEscapes(range) ? String(unescaping: text[range]) : string(range)
   }
 
-  /// The value of up to 18 digits; nil for all else.
-  func shortInteger(at node: Index) -> Int? {
-    guard self[node].kind == .number, self[node].text.count <= 18 else { return nil }
-    var value: Int = 0
-    for at in self[node].text {
-      let digit: UInt8 = text[at] &- UInt8(ascii: "0")
-      guard digit < 10 else { return nil }
-      value = value &* 10 &+ Int(digit)
-    }
-    return value
-  }
-
   /// The value of a number that is whole, also when it is written as `2.0` or `2e3`.
   func integer<Integer: FixedWidthInteger>(at node: Index) -> Integer? {
+    if let value = Int.read(at: node, in: self) { return Integer(exactly: value) }
     let spelling: String = string(self[node].text)
     if let value = Integer(spelling) { return value }
     // Beyond this, a `Double` is exact only if it was written as one.

@@ -1,3 +1,5 @@
+internal import AloftHTTPCodec
+
 /// A JSON value in two flat arrays. Encoders fill it, and decoders read it.
 ///
 /// Used by one thread at a time, so its variables aren't checked for exclusive access.
@@ -66,6 +68,11 @@ package final class JSONTree {
     @inline(__always) _modify { yield &nodes[Int(node)] }
   }
 
+  /// Saves the copies that growing step by step would make.
+  func reserveNodes(_ count: Int) {
+    if count > nodes.count { nodes.reserveCapacity(nodes.count + count + count / 8) }
+  }
+
   /// A node that isn't among its parent's children yet.
   @inline(__always)
   func makeNode(in parent: Index, name: Range<Int> = 0..<0) -> Index {
@@ -118,10 +125,16 @@ package final class JSONTree {
 
   package func name(of node: Index) -> String { string(self[node].name) }
 
+  @inline(__always)
+  func withText<Result>(_ range: Range<Int>, _ use: (UnsafeBufferPointer<UInt8>) -> Result)
+    -> Result
+  {
+    unsafe text.withUnsafeBufferPointer { unsafe use(UnsafeBufferPointer(rebasing: $0[range])) }
+  }
+
+  /// The parser has validated the text, and an encoder has taken it from strings.
   func string(_ range: Range<Int>) -> String {
-    unsafe text.withUnsafeBufferPointer {
-      unsafe String(decoding: UnsafeBufferPointer(rebasing: $0[range]), as: UTF8.self)
-    }
+    unsafe withText(range) { unsafe String(validUTF8: $0) }
   }
 
   /// Appends to the text, and returns where.
