@@ -203,6 +203,8 @@ int aloft__unshare_descriptors(void) {
   return status;
 }
 
+int aloft__has_private_descriptors(void) { return of_thread != NULL; }
+
 void aloft__forget_private_descriptors(void) {
   descriptor_table *table = of_thread;
   if (table == NULL) return;

@@ -176,6 +176,16 @@ int64_t aloft__connection_taken(aloft__loop *loop, uint32_t slot);
 int aloft__connection_unsent(aloft__loop *loop, uint32_t slot);
 int aloft__connection_has_unread(aloft__loop *loop, uint32_t slot);
 
+// Another descriptor of an open connection's socket, which any thread may use, or a negative errno
+// value. A loop with a private descriptor table has none to give.
+int aloft__connection_duplicate(aloft__loop *loop, uint32_t slot);
+// Any thread: closes that descriptor, and leaves the connection as it is.
+void aloft__duplicate_close(int descriptor);
+// Sends up to `count` bytes of a file, and returns how many the socket has taken. It stops when the
+// socket is full, at the file's end, and at any error. It may wait for the disk, and the calling
+// thread must block SIGPIPE.
+size_t aloft__send_file(int socket, int file, off_t offset, size_t count);
+
 // A shutdown begins: closed sockets linger for as long as their peers go on taking their output,
 // however many they are.
 void aloft__linger_keep(aloft__loop *loop);

@@ -34,6 +34,8 @@ package protocol Driver: AnyObject {
   /// Bytes that the system has taken for the peer and not yet sent; 0 where it doesn't say.
   /// To a Unix-domain peer, output is sent when that reads it.
   func unsentBytes(of slot: UInt32) -> Int
+  /// Another descriptor of a connection's socket, which every thread can use; nil if there is none.
+  func duplicateSocket(of slot: UInt32) -> Int32?
   /// Whether bytes of the peer's wait in the system to be read.
   func hasUnreadInput(_ slot: UInt32) -> Bool
   /// On a thread that the loop's has started: names it, and frees it of the loop's pinning.
@@ -111,6 +113,9 @@ extension Driver {
 
   /// For sockets that send at once whatever they take.
   package func unsentBytes(of slot: UInt32) -> Int { 0 }
+
+  /// For sockets without a descriptor.
+  package func duplicateSocket(of slot: UInt32) -> Int32? { nil }
 
   /// For loops without a thread of their own.
   package func adoptHelperThread(named name: String) {}

@@ -430,8 +430,6 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
 
   // MARK: Answers
 
-  /// Bodies up to this size go into one write with their head.
-  private static let copiedBytesMax = 16 << 10
   /// What is held goes to the connection's queue in parts of this size.
   private static let partBytes = 256 << 10
 
@@ -475,14 +473,14 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     let length = exchange.isHead && body.byteCount == 0 ? fields.contentLength : body.byteCount
     writeHead(status, fields, status.hasNoBody ? .none : .length(length))
     let hasBody = !exchange.isHead && !status.hasNoBody && body.byteCount > 0
-    if hasBody, body.byteCount <= Self.copiedBytesMax {
+    if hasBody, body.byteCount <= LoopShare.copiedBytesMax {
       share.out.append(body, 0..<body.byteCount)
     }
     sendOut()
     if hasBody, let kept, held.isEmpty {
       held = kept[...]
       _ = sendHeld()
-    } else if hasBody, body.byteCount > Self.copiedBytesMax {
+    } else if hasBody, body.byteCount > LoopShare.copiedBytesMax {
       send(body)
     }
     if hasBody { log?.wrote(body.byteCount) }
@@ -538,11 +536,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
         }
         result = writeBody(bytes, isOffer: isOffer)
         if result == .accepted { exchange.framing = .length(left - bytes.byteCount) }
-      case .chunked:
-        share.clearOut()
-        HTTPResponseHead.writeChunk(bytes, into: &share.out)
-        let out: [UInt8] = share.out
-        result = unsafe writeBody(out.span.bytes, isOffer: isOffer)
+      case .chunked: result = writeChunk(bytes, isOffer: isOffer)
       case .untilClose, .none: result = writeBody(bytes, isOffer: isOffer)
       }
     } else if !isOffer {
@@ -560,6 +554,45 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
   @inline(__always)
   private func writeBody(_ bytes: RawSpan, isOffer: Bool) -> Connection.WriteResult {
     isOffer ? connection.offer(bytes) : connection.write(bytes)
+  }
+
+  private func writeChunk(_ bytes: RawSpan, isOffer: Bool) -> Connection.WriteResult {
+    share.clearOut()
+    if bytes.byteCount > LoopShare.copiedBytesMax {
+      HTTPResponseHead.writeChunkHead(count: bytes.byteCount, into: &share.out)
+      let head: [UInt8] = share.out
+      let result: Connection.WriteResult = unsafe connection.offer(
+        head.span.bytes, bytes, end: "\r\n")
+      // The program may ignore a rejection, for which the connection needs the whole chunk.
+      if result != .wouldBlock || isOffer { return result }
+      share.clearOut()
+    }
+    HTTPResponseHead.writeChunk(bytes, into: &share.out)
+    let out: [UInt8] = share.out
+    return unsafe writeBody(out.span.bytes, isOffer: isOffer)
+  }
+
+  /// False for the response to HEAD, and for a status without a body.
+  func hasBody(_ number: UInt32) -> Bool {
+    isCurrent(number) && !exchange.isHead && exchange.framing != .none
+  }
+
+  /// Whether all earlier output has left. Otherwise `whenWritable` waits for some of it.
+  func flushOutput(_ number: UInt32) -> Bool {
+    guard isCurrent(number) else { return false }
+    if held.isEmpty, connection.flush() { return true }
+    exchange.isBlocked = true
+    return false
+  }
+
+  /// Accounts for a part of the body that another thread has sent on the socket.
+  func noteSent(_ number: UInt32, count: Int) {
+    guard isCurrent(number), case .length(let left) = exchange.framing else { return }
+    assert(count <= left, "more was sent than the response has announced")
+    exchange.framing = .length(left - count)
+    connection.noteSent(count)
+    log?.wrote(count)
+    if wait == .answer { expect(wait) }
   }
 
   func finish(_ number: UInt32) {

@@ -44,6 +44,10 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   private var hasEnded: Bool
   private var hasFailed = false
   private var reader: Reply<[UInt8]?>?
+  /// The limit of `collect`, while the reader waits for the whole body.
+  private var collectedMax: Int?
+  /// The announced bytes that haven't arrived; 0 if the length isn't known.
+  fileprivate var awaitedBytes: Int = 0
   private let isLast = Atomic(false)
   /// Of a request that takes the server's shortcut once all of this has arrived.
   fileprivate var waitingHead: HTTPRequestHead?
@@ -63,6 +67,16 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   ///   `HTTPConnectionClosed`; `CancellationError`.
   public func collect(upTo max: Int = 1 << 20) async throws -> [UInt8] {
     if let all = takeWhole(upTo: max) { return all }
+    if let exchange {
+      let all: [UInt8]? = try await exchange.eventLoop.reply {
+        (self.reader, self.collectedMax) = ($0, max)
+        self.continueCollecting()
+        exchange.resumeBody()
+      } cancelled: { _ in
+        (self.reader, self.collectedMax) = (nil, nil)
+      }
+      return all ?? []
+    }
     var all: [UInt8] = []
     for try await part in self {
       guard part.count <= max - all.count else {
@@ -134,13 +148,30 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
     } else if hasEnded {
       reply.complete(.success(nil))
     } else {
-      reader = reply
+      (reader, collectedMax) = (reply, nil)
     }
     exchange.resumeBody()
   }
 
+  /// Ends the wait of `collect` if the body is complete, too large, or broken.
+  private func continueCollecting() {
+    guard let max: Int = collectedMax, buffer.count > max || hasEnded || hasFailed else { return }
+    let all: [UInt8] = buffer
+    (buffer, collectedMax) = ([], nil)
+    if all.count > max {
+      reader.take()?.complete(.failure(HTTPError(aboveCollectLimit: max)))
+    } else {
+      reader.take()?.complete(hasEnded ? .success(all) : .failure(HTTPConnectionClosed()))
+    }
+  }
+
   func received(_ bytes: RawSpan) {
+    if let max: Int = collectedMax {
+      buffer.reserve(bytes.byteCount, ofAnnounced: Swift.min(awaitedBytes, max - buffer.count))
+    }
+    awaitedBytes = Swift.max(0, awaitedBytes - bytes.byteCount)
     buffer.append(bytes, 0..<bytes.byteCount)
+    if collectedMax != nil { return continueCollecting() }
     if let reader {
       self.reader = nil
       reader.complete(.success(buffer))
@@ -151,6 +182,7 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
 
   func end() {
     hasEnded = true
+    continueCollecting()
     reader?.complete(.success(nil))
     reader = nil
   }
@@ -158,6 +190,7 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   func fail() {
     onClose.take()?()
     hasFailed = !hasEnded
+    continueCollecting()
     reader?.complete(.failure(HTTPConnectionClosed()))
     reader = nil
   }
@@ -201,6 +234,7 @@ final class TaskHandler: HTTPHandler {
     var body = exchange.core.share.noBody
     if head.framing != .none {
       body = HTTPBody(exchange)
+      if case .length(let count) = head.framing { body.awaitedBytes = count }
       exchange.context = body
       // The client is asked for its body when the program reads it.
       if head.hasExpectation { exchange.pauseBody() }

@@ -30,8 +30,14 @@ final class LoopShare: @unchecked Sendable {
   /// The next loop's share is allocated right behind this one, and must have other cache lines.
   private let padding = InlineArray<128, UInt8>(repeating: 0)
 
-  /// More than that is given back after use.
+  /// When a timer will release the large buffers, by `now`.
+  private var releaseTime: Int = 0
+
+  /// A larger buffer is kept only for a second, which saves a burst of large messages most of its
+  /// page faults.
   private static let keptBytesMax = 256 << 10
+  /// Up to this size, a body or a payload is copied behind its head, and written with it.
+  static var copiedBytesMax: Int { 16 << 10 }
 
   /// Milliseconds of a clock that only rises, and is some behind: it costs no system call.
   static var now: Int {
@@ -53,15 +59,37 @@ final class LoopShare: @unchecked Sendable {
 
   func clearOut() { clear(&out) }
 
-  func clearPayload() { clear(&payload) }
+  /// Leaves a parser without a buffer, and keeps that for the next message.
+  func takeBack(payload used: inout [UInt8]) {
+    if used.capacity >= payload.capacity { swap(&used, &payload) }
+    used = []
+    clear(&payload)
+  }
+
+  /// Whether a buffer is large, and far larger than its message needs.
+  static func isOversized(_ buffer: [UInt8], for count: Int) -> Bool {
+    buffer.capacity > keptBytesMax && buffer.capacity / 4 > count
+  }
 
   func clearCompressed() { clear(&compressed) }
 
   private func clear(_ bytes: inout [UInt8]) {
-    if bytes.capacity > Self.keptBytesMax {
+    if bytes.capacity > Self.keptBytesMax, !scheduleRelease() {
       bytes = []
     } else {
       bytes.removeAll(keepingCapacity: true)
     }
+  }
+
+  /// Returns false if the loop has no timer for it.
+  @inline(never)
+  private func scheduleRelease() -> Bool {
+    // A time in the past is that of a timer whose loop has ended.
+    if releaseTime > Self.now { return true }
+    let timer: LoopTimer? = try? EventLoop.current?.schedule(after: .seconds(1)) {
+      (self.out, self.payload, self.compressed, self.releaseTime) = ([], [], [], 0)
+    }
+    if timer != nil { releaseTime = Self.now + 1_000 }
+    return timer != nil
   }
 }

@@ -103,11 +103,16 @@ final class WebSocketCore: ConnectionHandler, RequestRefusing, @unchecked Sendab
   private func read(_ bytes: RawSpan) {
     guard peerCode == nil else { return }
     // Between two messages the memory for one is the loop's.
-    if !parser.isWithinMessage { swap(&parser.payload, &share.payload) }
+    let hasBorrowed: Bool = !parser.isWithinMessage
+    if hasBorrowed { swap(&parser.payload, &share.payload) }
     defer {
       if !parser.isWithinMessage {
-        swap(&parser.payload, &share.payload)
-        share.clearPayload()
+        share.takeBack(payload: &parser.payload)
+      } else if LoopShare.isOversized(parser.payload, for: parser.announcedBytes), hasBorrowed {
+        // A slow peer must not keep the memory of somebody else's large message.
+        let begun: [UInt8] = unsafe .init(copying: parser.payload.span.bytes)
+        share.takeBack(payload: &parser.payload)
+        parser.payload = begun
       }
     }
     var at = 0
@@ -141,7 +146,16 @@ final class WebSocketCore: ConnectionHandler, RequestRefusing, @unchecked Sendab
     switch event {
     case .needsMore: return false
     case .text: if !isClosing { unsafe handler.received(socket, text: payload.span.bytes) }
-    case .binary: if !isClosing { unsafe handler.received(socket, binary: payload.span.bytes) }
+    case .binary where isClosing: break
+    case .binary:
+      if payload.count > LoopShare.copiedBytesMax, payload.capacity / 2 < payload.count,
+        let inbox = handler as? WebSocketInbox
+      {
+        parser.payload = []
+        inbox.received(binary: payload)
+      } else {
+        unsafe handler.received(socket, binary: payload.span.bytes)
+      }
     // One that finds no room is left out: the peer's next ping is answered.
     case .ping: unsafe send(.pong, control.span.bytes, isOffer: true)
     case .pong: unsafe handler.receivedPong(socket, control.span.bytes)
@@ -249,7 +263,15 @@ final class WebSocketCore: ConnectionHandler, RequestRefusing, @unchecked Sendab
         return result
       }
     }
-    WebSocketFrame.write(kind, bytes, into: &share.out)
+    WebSocketFrame.writeHead(kind, count: bytes.byteCount, into: &share.out)
+    if bytes.byteCount > LoopShare.copiedBytesMax {
+      let head: [UInt8] = share.out
+      let result: Connection.WriteResult = unsafe connection.offer(head.span.bytes, bytes)
+      if result == .wouldBlock, isOffer { isBlocked = true }
+      // The program may ignore a rejection, for which the connection needs the whole frame.
+      if result != .wouldBlock || isOffer { return result }
+    }
+    share.out.append(bytes, 0..<bytes.byteCount)
     return write(isOffer: isOffer)
   }
 

@@ -1,5 +1,6 @@
 import Aloft
 import AloftAtomics
+import AloftHTTPCodec
 
 /// Keeps what arrives until a task reads it.
 final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked Sendable {
@@ -50,12 +51,18 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
   }
 
   func received(_ socket: WebSocket, text: RawSpan) {
-    add(.text(unsafe text.withUnsafeBytes { unsafe String(decoding: $0, as: UTF8.self) }), text)
+    let string: String = unsafe text.withUnsafeBytes {
+      unsafe String(validUTF8: $0.assumingMemoryBound(to: UInt8.self))
+    }
+    add(.text(string), text)
   }
 
   func received(_ socket: WebSocket, binary: RawSpan) {
     add(.binary(unsafe binary.withUnsafeBytes { unsafe Array($0) }), binary)
   }
+
+  /// Takes a large message without a copy.
+  func received(binary: [UInt8]) { unsafe add(.binary(binary), binary.span.bytes) }
 
   private func add(_ message: WebSocketMessage, _ bytes: RawSpan) {
     if let reader = reader.take() { return reader.complete(.success(message)) }

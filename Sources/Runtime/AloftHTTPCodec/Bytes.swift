@@ -14,6 +14,14 @@ extension [UInt8] {
     }
   }
 
+  /// Prepares for `arrived` more bytes, which are the first of `announced` ones. A peer may
+  /// announce what it never sends, so the capacity is at most 16 times what it has sent.
+  @inline(__always)
+  package mutating func reserve(_ arrived: Int, ofAnnounced announced: Int) {
+    guard announced > arrived, count + arrived > capacity else { return }
+    reserveCapacity(count + Swift.min(announced, 15 * count + 16 * arrived))
+  }
+
   package mutating func append(_ text: StaticString) {
     unsafe append(
       contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))

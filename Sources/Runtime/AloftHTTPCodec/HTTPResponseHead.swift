@@ -67,9 +67,14 @@ package struct HTTPResponseHead {
   /// Appends a chunk around `bytes`. An empty one would end the body, so it's left out.
   package static func writeChunk(_ bytes: RawSpan, into out: inout [UInt8]) {
     guard bytes.byteCount > 0 else { return }
-    out.append(contentsOf: String(bytes.byteCount, radix: 16).utf8)
-    out.append("\r\n")
+    writeChunkHead(count: bytes.byteCount, into: &out)
     out.append(bytes, 0..<bytes.byteCount)
+    out.append("\r\n")
+  }
+
+  /// Appends what precedes a chunk of `count` bytes. A line end must follow those bytes.
+  package static func writeChunkHead(count: Int, into out: inout [UInt8]) {
+    out.append(contentsOf: String(count, radix: 16).utf8)
     out.append("\r\n")
   }
 

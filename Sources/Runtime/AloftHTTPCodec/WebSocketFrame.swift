@@ -31,7 +31,20 @@ package enum WebSocketFrame {
     _ kind: Kind, _ payload: RawSpan, isFinal: Bool = true, isCompressed: Bool = false,
     mask: UInt32? = nil, into out: inout [UInt8]
   ) {
-    let count = payload.byteCount
+    writeHead(
+      kind, count: payload.byteCount, isFinal: isFinal, isCompressed: isCompressed, mask: mask,
+      into: &out)
+    let start = out.count
+    out.append(payload, 0..<payload.byteCount)
+    if let mask { out.mask(from: start, by: mask) }
+  }
+
+  /// Appends what precedes a payload of `count` bytes.
+  @inline(__always)
+  package static func writeHead(
+    _ kind: Kind, count: Int, isFinal: Bool = true, isCompressed: Bool = false, mask: UInt32? = nil,
+    into out: inout [UInt8]
+  ) {
     let masked: UInt8 = mask == nil ? 0 : 0x80
     out.append((isFinal ? 0x80 : 0) | (isCompressed ? 0x40 : 0) | kind.rawValue)
     if count <= 125 {
@@ -46,9 +59,6 @@ package enum WebSocketFrame {
     if let mask {
       for byte in 0..<4 { out.append(UInt8(truncatingIfNeeded: mask >> (8 * UInt32(byte)))) }
     }
-    let start = out.count
-    out.append(payload, 0..<count)
-    if let mask { out.mask(from: start, by: mask) }
   }
 
   /// The payload of a close frame. A reason that is too long is cut between two characters.
@@ -68,6 +78,11 @@ extension [UInt8] {
     let wide = UInt64(mask) << 32 | UInt64(mask)
     unsafe withUnsafeMutableBytes { buffer in
       var at = start
+      while buffer.count - at >= 64, let first = buffer.baseAddress {
+        let words = unsafe (first + at).loadUnaligned(as: SIMD8<UInt64>.self)
+        unsafe (first + at).storeBytes(of: words ^ wide.littleEndian, as: SIMD8<UInt64>.self)
+        at &+= 64
+      }
       while buffer.count - at >= 8 {
         let word = unsafe buffer.loadUnaligned(fromByteOffset: at, as: UInt64.self)
         unsafe buffer.storeBytes(of: word ^ wide.littleEndian, toByteOffset: at, as: UInt64.self)

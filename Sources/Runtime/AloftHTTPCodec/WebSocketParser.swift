@@ -64,6 +64,9 @@ package struct WebSocketParser: Sendable {
   /// Whether `payload` has something of a message that isn't whole.
   package var isWithinMessage: Bool { message != nil }
 
+  /// The size that the present message is known to reach.
+  package var announcedBytes: Int { payload.count + (frame?.left ?? 0) }
+
   package mutating func next(
     _ bytes: RawSpan, _ at: inout Int
   ) throws(WebSocketFault) -> Event {
@@ -182,6 +185,7 @@ package struct WebSocketParser: Sendable {
       if frame.mask != 0 { control.mask(from: start, by: frame.mask) }
     } else {
       let start = payload.count
+      if frame.isFinal { payload.reserve(range.count, ofAnnounced: frame.left) }
       payload.append(bytes, range)
       if frame.mask != 0 { payload.mask(from: start, by: frame.mask) }
     }
@@ -210,23 +214,10 @@ package struct WebSocketParser: Sendable {
 
   /// Refuses a text at its first wrong byte, however much of it is still to come (RFC 6455, 8.1).
   private mutating func checkText(isWhole: Bool) throws(WebSocketFault) {
-    let correct = Self.correctBytes(payload.span.extracting(checked...))
-    checked += correct.count
-    guard checked == payload.count || correct.mayGoOn && !isWhole else {
+    let valid = payload.span.extracting(checked...).validUTF8Prefix
+    checked += valid.count
+    guard checked == payload.count || valid.isTruncated && !isWhole else {
       throw WebSocketFault(1007, "a text is not correct UTF-8")
-    }
-  }
-
-  /// How many bytes are whole characters, and whether the others can be the beginning of one.
-  private static func correctBytes(_ bytes: Span<UInt8>) -> (count: Int, mayGoOn: Bool) {
-    do throws(UTF8.ValidationError) {
-      _ = try UTF8Span(validating: bytes)
-      return (bytes.count, true)
-    } catch {
-      let isTruncated = error.kind == .truncatedScalar
-      return (
-        error.byteOffsets.lowerBound, isTruncated && error.byteOffsets.upperBound == bytes.count
-      )
     }
   }
 

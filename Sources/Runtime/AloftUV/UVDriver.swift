@@ -227,6 +227,11 @@ package final class UVDriver: Driver, @unchecked Sendable {
     unsafe max(Int(aloft__connection_unsent(loop, slot)), 0)
   }
 
+  package func duplicateSocket(of slot: UInt32) -> Int32? {
+    let descriptor: Int32 = unsafe aloft__connection_duplicate(loop, slot)
+    return descriptor < 0 ? nil : descriptor
+  }
+
   package func hasUnreadInput(_ slot: UInt32) -> Bool {
     unsafe aloft__connection_has_unread(loop, slot) != 0
   }

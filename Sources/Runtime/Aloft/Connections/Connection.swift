@@ -51,6 +51,18 @@ public struct Connection: Hashable, Sendable {
     }
   }
 
+  /// Offers several parts, which are accepted together or not at all.
+  package func offer(_ head: RawSpan, _ body: RawSpan, end: StaticString = "") -> WriteResult {
+    let end = unsafe UnsafeRawBufferPointer(start: end.utf8Start, count: end.utf8CodeUnitCount)
+    return unsafe head.withUnsafeBytes { head in
+      unsafe body.withUnsafeBytes { body in
+        unsafe loop?._withUnsafeGuaranteedRef {
+          unsafe $0.writer.write(id, head: head, body: body, end: end)
+        } ?? .closed
+      }
+    }
+  }
+
   /// The result of a `write` that has to wait behind output which the caller keeps.
   package func refuseWrite() -> WriteResult {
     unsafe loop?._withUnsafeGuaranteedRef { $0.rejectedWrites.reject(writeTo: id) } ?? .closed

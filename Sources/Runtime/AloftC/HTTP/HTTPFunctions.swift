@@ -112,6 +112,30 @@ public func aloft_http_respond(
 }
 
 @c @implementation
+public func aloft_http_respond_file(
+  _ exchange: aloft_exchange, _ response: UnsafePointer<aloft_http_response>!, _ descriptor: Int32,
+  _ offset: UInt64
+) -> Int32 {
+  let id = ExchangeID(exchange)
+  return id.with { exchange in
+    let (status, fields, given) = unsafe try readResponse(response)
+    guard unsafe given.body == nil else {
+      throw AloftError(ALOFT_EINVAL, "body must be NULL: the file is the body")
+    }
+    let file = try OpenFile(duplicating: descriptor)
+    let (start, length): (Int, Int) = unsafe (Int(clamping: offset), given.length)
+    guard start <= file.size, (0...file.size - start).contains(length) else {
+      throw AloftError(
+        ALOFT_EINVAL, "offset and length must be within the file, which has \(file.size) bytes")
+    }
+    let range: Range<Int> = start..<(length == 0 ? file.size : start + length)
+    let answer: HTTPResponse = .file(file, range: range, status: status, fields: fields)
+    guard let exchange else { return id.post(answer, byteCount: 0) }
+    return exchange.respond(answer) ? ALOFT_OK : ALOFT_ECLOSED
+  }
+}
+
+@c @implementation
 public func aloft_http_begin(
   _ exchange: aloft_exchange, _ response: UnsafePointer<aloft_http_response>!
 ) -> Int32 {

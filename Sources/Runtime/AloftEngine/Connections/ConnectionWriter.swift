@@ -57,6 +57,21 @@ package struct ConnectionWriter {
     return .accepted
   }
 
+  /// Writes three parts as one, so that a protocol needn't copy a large body to surround it.
+  package func write(
+    _ id: ConnectionID, head: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer,
+    end: UnsafeRawBufferPointer
+  ) -> WriteResult {
+    loop.posts.performCallsOfCurrentTask(on: id)
+    return unsafe withCapacity(for: head.count + body.count + end.count, on: id) { state in
+      let parts: InlineArray<3, UnsafeRawBufferPointer> = unsafe [head, body, end]
+      // Sending a part may show that the connection is broken.
+      for index in unsafe parts.indices where unsafe state.pointee.phase == .open {
+        unsafe writeUnchecked(id.slot, state, parts[index], asFrame: false)
+      }
+    }
+  }
+
   // MARK: Messages, which are sent without a copy
 
   package func write(_ id: ConnectionID, adopting block: MessageBlock) -> WriteResult {
@@ -125,19 +140,28 @@ package struct ConnectionWriter {
   private func writeEncrypted(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer, asFrame: Bool)
     -> WriteResult
   {
+    unsafe withCapacity(for: bytes.count + (asFrame ? 4 : 0), on: id) {
+      unsafe writeUnchecked(id.slot, $0, bytes, asFrame: asFrame)
+    }
+  }
+
+  /// Calls `write` if the connection accepts `count` more bytes.
+  @inline(__always)
+  private func withCapacity(
+    for count: Int, on id: ConnectionID, write: (ConnectionState.Pointer) -> Void
+  ) -> WriteResult {
     guard let state = unsafe loop.connections.find(id), unsafe state.pointee.phase == .open,
-      unsafe state.pointee.flags.intersection(.hindersWrites) == .secured,
+      unsafe state.pointee.flags.intersection(.hindersWrites).isSubset(of: .secured),
       let handler = unsafe state.pointee.handler
     else {
       loop.shutdown.noteRefusedWrite(to: id)
       return .closed
     }
     let limit = unsafe Int(handler._withUnsafeGuaranteedRef { $0.uncheckedBytesMax })
-    let count: Int = bytes.count + (asFrame ? 4 : 0)
     if queuedBytes(id) + count > limit, unsafe !makeCapacity(for: count, id.slot, state) {
       return unsafe rejection(state)
     }
-    unsafe writeUnchecked(id.slot, state, bytes, asFrame: asFrame)
+    unsafe write(state)
     return .accepted
   }
 
@@ -196,6 +220,30 @@ package struct ConnectionWriter {
   package func queuedBytes(_ id: ConnectionID) -> Int {
     guard let state = unsafe loop.connections.find(id) else { return 0 }
     return unsafe loop.output.unsentBytes(of: state) + loop.records.gatheredBytes(of: id.slot)
+  }
+
+  // MARK: Output that another thread sends
+
+  /// Submits the output, and returns whether the kernel has all of a connection's. If it hasn't,
+  /// the handler's `writable` follows when the queue has shrunk.
+  package func flush(_ id: ConnectionID) -> Bool {
+    loop.output.submit()
+    guard let state = unsafe loop.connections.find(id), unsafe state.pointee.phase == .open
+    else { return false }
+    if unsafe state.pointee.queued > 0 { unsafe state.pointee.flags.insert(.blocked) }
+    return unsafe state.pointee.queued == 0
+  }
+
+  /// Another descriptor of the socket of an unencrypted connection whose queue is empty.
+  package func duplicateSocket(of id: ConnectionID) -> Int32? {
+    guard unsafe findPlain(id) != nil, queuedBytes(id) == 0 else { return nil }
+    return loop.driver.duplicateSocket(of: id.slot)
+  }
+
+  /// Counts bytes that were sent on such a descriptor, which also restarts the idle timeout.
+  package func noteSent(_ count: Int, on id: ConnectionID) {
+    loop.statistics.bytesWritten.add(UInt64(count))
+    unsafe loop.connections.find(id)?.pointee.activity = loop.tickBits
   }
 
   // MARK: The end of the output
