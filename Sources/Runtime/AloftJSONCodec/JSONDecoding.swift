@@ -18,24 +18,27 @@ package final class JSONDecoding {
   /// Has the collections that the tree has only as text.
   @safe @exclusivity(unchecked) var reuse: CollectionReuse?
   /// Gets the decoded elements of arrays.
-  var noteElement: ((JSONTree.Index, Any) -> Void)?
+  @safe @exclusivity(unchecked) var noteElement: ((JSONTree.Index, Any) -> Void)?
+  /// Whether it has no rules.
+  private let isPlain: Bool
   /// Each look at an object. Nil if nobody needs them.
   @safe @exclusivity(unchecked) var looks: [(object: JSONTree.Index, keys: any CodingKey.Type)]?
 
   package init(_ tree: JSONTree, rules: (any JSONDecodingRules)? = nil) {
-    (self.tree, self.rules) = (tree, rules)
+    (self.tree, self.rules, isPlain) = (tree, rules, rules == nil)
   }
 
   package var root: TreeDecoder { TreeDecoder(decoding: self, node: JSONTree.root) }
 
   func open(_ object: JSONTree.Index, keys: any CodingKey.Type) throws -> ((String) -> Void)? {
     looks?.append((object, keys))
+    if isPlain { return nil }
     return try rules?.open(TreeDecoder(decoding: self, node: object), keys: keys)
   }
 
   func decode<Value: Decodable>(at node: JSONTree.Index) throws -> Value {
     let decoder = TreeDecoder(decoding: self, node: node)
-    if let rules { return try rules.decode(Value.self, from: decoder) }
+    if !isPlain, let rules { return try rules.decode(Value.self, from: decoder) }
     let lookCount: Int = looks?.count ?? 0
     do {
       let value: Value = try build(decoder)
@@ -53,6 +56,14 @@ package final class JSONDecoding {
       }
       throw error
     }
+  }
+
+  /// The same for a member whose type is known, which saves the runtime's generic calls.
+  @inline(__always)
+  func decodeScalar<Value: TreeScalar & Decodable>(at node: JSONTree.Index) throws -> Value {
+    guard isPlain, let value = Value.read(at: node, in: tree) else { return try decode(at: node) }
+    tree[node].isRefused = false
+    return value
   }
 
   private func forgetReads(within node: JSONTree.Index) {
@@ -85,12 +96,10 @@ package final class JSONDecoding {
     }
     let form = StoredForm(of: Value.self)
     if form == .scalar, let type = Value.self as? any JSONScalar.Type { return try read(type) }
-    if form == .array || form == .dictionary, noteElement == nil,
-      let all: Value = tree.scalars(at: node, form: form)
-    {
-      return all
+    guard form == .array || form == .dictionary, noteElement == nil else {
+      return try Value(from: decoder)
     }
-    return try Value(from: decoder)
+    return try tree.collection(from: decoder)
   }
 
   @inline(__always)

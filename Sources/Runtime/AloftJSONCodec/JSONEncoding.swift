@@ -12,12 +12,14 @@ package final class JSONEncoding {
   /// Nil if no collections are kept for the next encoding, or while one is being encoded.
   @safe @exclusivity(unchecked) var reuse: CollectionReuse?
   private let rules: (any JSONEncodingRules)?
+  /// Testing `rules` itself would copy them.
+  private let hasRules: Bool
   @safe @exclusivity(unchecked) private var isTooDeep: Bool = false
   /// The value has added to a collection that the tree has only as text.
   @safe @exclusivity(unchecked) private var isReopened: Bool = false
 
   package init(rules: (any JSONEncodingRules)? = nil) {
-    self.rules = rules
+    (self.rules, hasRules) = (rules, rules != nil)
     tree.text.reserveCapacity(96)
   }
 
@@ -77,7 +79,7 @@ package final class JSONEncoding {
   func encode<Value: Encodable>(
     _ value: Value, at node: JSONTree.Index, isMember: Bool = false
   ) throws {
-    if let rules {
+    if hasRules, let rules {
       try rules.encode(value, to: TreeEncoder(encoding: self, node: node))
     } else if Value.self == String.self {
       tree.put(identical(value, as: String.self), at: node)

@@ -17,20 +17,11 @@ private struct ShortDecimal {
   @inline(__always)
   init?(_ text: UnsafeBufferPointer<UInt8>, from start: Int) {
     var index: Int = start
-    func readDigits(into value: inout UInt64) -> Bool {
-      while index < text.count, case let digit = unsafe text[index] &- UInt8(ascii: "0"), digit < 10
-      {
-        guard value < 1_000_000_000_000_000_000 else { return false }
-        value = value &* 10 &+ UInt64(digit)
-        index &+= 1
-      }
-      return true
-    }
-    guard readDigits(into: &digits), index > start else { return nil }
+    guard unsafe Self.read(text, at: &index, into: &digits), index > start else { return nil }
     if index < text.count, unsafe text[index] == UInt8(ascii: ".") {
       index &+= 1
       exponent = index
-      guard readDigits(into: &digits) else { return nil }
+      guard unsafe Self.read(text, at: &index, into: &digits) else { return nil }
       exponent &-= index
     }
     if index == text.count { return }
@@ -40,8 +31,22 @@ private struct ShortDecimal {
     let sign: UInt8 = unsafe text[index &+ 1]
     index &+= sign == UInt8(ascii: "-") || sign == UInt8(ascii: "+") ? 2 : 1
     var written: UInt64 = 0
-    guard readDigits(into: &written), index == text.count, written < 1_000 else { return nil }
+    guard unsafe Self.read(text, at: &index, into: &written), index == text.count, written < 1_000
+    else { return nil }
     exponent += sign == UInt8(ascii: "-") ? -Int(written) : Int(written)
+  }
+
+  /// Appends digits to `value`. Returns false if that would have more than 19.
+  @inline(__always)
+  private static func read(
+    _ text: UnsafeBufferPointer<UInt8>, at index: inout Int, into value: inout UInt64
+  ) -> Bool {
+    while index < text.count, case let digit = unsafe text[index] &- UInt8(ascii: "0"), digit < 10 {
+      guard value < 1_000_000_000_000_000_000 else { return false }
+      value = value &* 10 &+ UInt64(digit)
+      index &+= 1
+    }
+    return true
   }
 
   /// The nearest `Double`, or nil if the exponent is too large.

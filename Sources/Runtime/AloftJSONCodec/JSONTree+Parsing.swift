@@ -7,7 +7,10 @@ extension JSONTree {
     self.init(text: bytes)
     guard range.count < Index.max else { throw JSONFault(reason: "it is too long", position: 0) }
     try unsafe bytes.withUnsafeBufferPointer { all throws(JSONFault) in
-      if range.count > 1_024 { unsafe reserveNodes(Self.estimateValues(in: all[range])) }
+      if range.count > 1_024 {
+        unsafe reserveNodes(
+          Self.estimateValues(in: .init(rebasing: UnsafeRawBufferPointer(all)[range])))
+      }
       var scanner = unsafe JSONScanner(UnsafeBufferPointer(rebasing: all[..<range.upperBound]))
       scanner.position = range.lowerBound
       scanner.skipSpace()
@@ -21,16 +24,15 @@ extension JSONTree {
   }
 
   /// Most values follow a comma, and some an opening bracket.
-  private static func estimateValues(in text: Slice<UnsafeBufferPointer<UInt8>>) -> Int {
+  private static func estimateValues(in text: UnsafeRawBufferPointer) -> Int {
+    let ones: UInt64 = 0x0101_0101_0101_0101
+    func zeros(in word: UInt64) -> UInt64 { (word &- ones) & ~word & (ones << 7) }
     var count: Int = 0
-    for start in unsafe stride(from: text.startIndex, to: text.endIndex - 128, by: 128) {
-      // A sum of one byte lets the compiler use vector instructions.
-      var sum: UInt8 = 0
-      for index in start..<start &+ 128 {
-        let byte: UInt8 = unsafe text.base[index]
-        sum &+= byte == UInt8(ascii: ",") || byte | 0x20 == UInt8(ascii: "{") ? 1 : 0
-      }
-      count &+= Int(sum)
+    for index in 0..<text.count / 8 {
+      let word = unsafe text.loadUnaligned(fromByteOffset: index &* 8, as: UInt64.self)
+      let commas: UInt64 = zeros(in: word ^ (ones &* 0x2C))
+      let brackets: UInt64 = zeros(in: (word | ones &* 0x20) ^ (ones &* 0x7B))
+      count &+= Int(truncatingIfNeeded: (((commas | brackets) >> 7) &* ones) >> 56)
     }
     return count
   }
@@ -90,8 +92,10 @@ extension JSONTree {
     }
   }
 
+  @inline(__always)
   private func addChild(to parent: Index, spelled name: Range<Int> = 0..<0) -> Index {
-    let plain: Range<Int> = hasEscapes(name) ? add(String(unescaping: text[name])) : name
+    let plain: Range<Int> =
+      !name.isEmpty && hasEscapes(name) ? add(String(unescaping: text[name])) : name
     let child: Index = makeNode(in: parent, name: plain)
     link(child)
     return child

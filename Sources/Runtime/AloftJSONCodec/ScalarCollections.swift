@@ -72,21 +72,28 @@ extension JSONTree {
     reset(node, to: Scalar.kind, text: start..<text.count)
   }
 
-  /// Returns nil if `Value` is another type, or if the general decoder has to decide.
-  @inline(__always)
-  func scalars<Value>(at node: Index, form: StoredForm) -> Value? {
-    @inline(__always) func read<Scalar: TreeScalar>(_: Scalar.Type) -> Value? {
-      if form == .array {
-        guard Value.self == [Scalar].self, let all: [Scalar] = elements(of: node) else {
-          return nil
-        }
-        return identical(all, as: Value.self)
-      }
-      guard Value.self == [String: Scalar].self, let all: [String: Scalar] = members(of: node)
-      else { return nil }
-      return identical(all, as: Value.self)
+  /// Decodes an array or a dictionary, by its own initializer unless it holds only scalars.
+  @inline(never)
+  func collection<Value: Decodable>(from decoder: TreeDecoder) throws -> Value {
+    @inline(__always) func array<Scalar: TreeScalar>(_: Scalar.Type) throws -> Value {
+      guard let all: [Scalar] = elements(of: decoder.node) else { return try Value(from: decoder) }
+      return identical(all)
     }
-    return read(String.self) ?? read(Int.self) ?? read(Double.self) ?? read(Bool.self)
+    @inline(__always) func dictionary<Scalar: TreeScalar>(_: Scalar.Type) throws -> Value {
+      guard let all: [String: Scalar] = members(of: decoder.node) else {
+        return try Value(from: decoder)
+      }
+      return identical(all)
+    }
+    if Value.self == [String].self { return try array(String.self) }
+    if Value.self == [Int].self { return try array(Int.self) }
+    if Value.self == [Double].self { return try array(Double.self) }
+    if Value.self == [Bool].self { return try array(Bool.self) }
+    if Value.self == [String: String].self { return try dictionary(String.self) }
+    if Value.self == [String: Int].self { return try dictionary(Int.self) }
+    if Value.self == [String: Double].self { return try dictionary(Double.self) }
+    if Value.self == [String: Bool].self { return try dictionary(Bool.self) }
+    return try Value(from: decoder)
   }
 
   private func elements<Scalar: TreeScalar>(of array: Index) -> [Scalar]? {

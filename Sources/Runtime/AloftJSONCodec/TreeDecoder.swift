@@ -83,13 +83,17 @@ private struct ObjectDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     return decoding.tree.member(name, of: node)
   }
 
+  @inline(__always)
   private func member(_ key: some CodingKey) throws -> TreeDecoder {
-    guard let member: JSONTree.Index = find(key.stringValue) else {
-      let reason: String = "'\(PathKey.place(codingPath + [key]))' is missing"
-      throw DecodingError.keyNotFound(key, .init(codingPath: codingPath, debugDescription: reason))
-    }
+    guard let member: JSONTree.Index = find(key.stringValue) else { throw missing(key) }
     decoding.tree[member].isRead = true
     return TreeDecoder(decoding: decoding, node: member)
+  }
+
+  @inline(never)
+  private func missing(_ key: any CodingKey) -> DecodingError {
+    let reason: String = "'\(PathKey.place(codingPath + [key]))' is missing"
+    return .keyNotFound(key, .init(codingPath: codingPath, debugDescription: reason))
   }
 
   func contains(_ key: Key) -> Bool { find(key.stringValue) != nil }
@@ -97,6 +101,22 @@ private struct ObjectDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
   func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
     try member(key).decode(type)
+  }
+
+  func decode(_: String.Type, forKey key: Key) throws -> String {
+    try decoding.decodeScalar(at: member(key).node)
+  }
+
+  func decode(_: Int.Type, forKey key: Key) throws -> Int {
+    try decoding.decodeScalar(at: member(key).node)
+  }
+
+  func decode(_: Double.Type, forKey key: Key) throws -> Double {
+    try decoding.decodeScalar(at: member(key).node)
+  }
+
+  func decode(_: Bool.Type, forKey key: Key) throws -> Bool {
+    try decoding.decodeScalar(at: member(key).node)
   }
 
   func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 {

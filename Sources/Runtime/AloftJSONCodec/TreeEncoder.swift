@@ -51,6 +51,8 @@ private struct Members<Key: CodingKey>: KeyedEncodingContainerProtocol {
   func encodeNil(forKey key: Key) { nested(key).encodeNil() }
   func encode(_ value: String, forKey key: Key) throws { try put(value, key) }
   func encode(_ value: Int, forKey key: Key) throws { try put(value, key) }
+  func encode(_ value: Double, forKey key: Key) throws { try put(value, key) }
+  func encode(_ value: Bool, forKey key: Key) throws { try put(value, key) }
   func encode(_ value: Int128, forKey key: Key) throws { try put(value, key) }
   func encode(_ value: UInt128, forKey key: Key) throws { try put(value, key) }
   func encode(_ value: some Encodable, forKey key: Key) throws { try put(value, key) }
