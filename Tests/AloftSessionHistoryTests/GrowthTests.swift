@@ -54,6 +54,24 @@ struct GrowthTests {
     #expect(many < 10 * few + 1 << 20, "\(few) bytes were moved, and \(many)")
   }
 
+  @Test("A patch moves no byte that keeps its place, and the others once")
+  func patchingInPlace() throws {
+    let world = Self.world()
+    let (store, id) = (world.nodes[0].store, world.id(1))
+    let large = SessionField(name: Array("large".utf8), value: Array(repeating: 7, count: 500_000))
+    let state: [UInt8] = SessionField.state([SessionField(name: [97], value: [1]), large])
+    let options = SessionOptions(stateMax: 1 << 20)
+    #expect(world.ask(id, .create(options, name: [], state: state)).isDone)
+    for (value, movedBytes): ([UInt8], Int) in [([2], 0), ([3, 4], 500_010), ([], 500_010)] {
+      let before: Int = store.work.bytesMoved
+      #expect(world.ask(id, .patch(["a": value])).isDone)
+      #expect(store.work.bytesMoved - before == movedBytes)
+      let found = try #require(store.find(id).flatMap { store.fields($0) })
+      let isSame: Bool = found.map(\.value) == [value, large.value]
+      #expect(isSame)
+    }
+  }
+
   @Test("An event behind 10,000 others is found as soon as one behind 200")
   func listening() throws {
     let world = Self.world()

@@ -25,6 +25,9 @@ import Testing
   @Test("curl gets and posts by HTTP over TLS 1.2 and 1.3", arguments: ["1.2", "1.3"])
   func http(version: String) async throws {
     let server = HTTPServer { request in
+      if request.path == "/file" {
+        return .file(try await OpenFile.open(Certificates.authority.path("large.\(version)")))
+      }
       guard request.method == .post else { return .text("hello\n") }
       return HTTPResponse(body: try await request.body.collect(upTo: 4 << 20))
     }
@@ -46,6 +49,10 @@ import Testing
         common + ["--data-binary", "@\(file)", "-o", "\(file).\(version)"])
       #expect(posted.status == 0, "\(posted.output)")
       #expect(try Certificates.authority.read("large.\(version)") == drawn(3 << 20))
+      let download: [String] =
+        common.dropLast() + ["https://www.site.test:\(port)/file", "-o", "\(file).\(version).copy"]
+      #expect(try await Command.run(download).status == 0)
+      #expect(try Certificates.authority.read("large.\(version).copy") == drawn(3 << 20))
       let plain = try await Command.run(["curl", "-sS", "http://127.0.0.1:\(port)/"])
       #expect(plain.status != 0)
     }

@@ -100,6 +100,19 @@ static void test_responses(aloft_exchange exchange) {
   EXPECT(ALOFT_EINVAL, aloft_http_begin(exchange, &response));
 }
 
+static void respond_file(aloft_exchange exchange, int is_huge) {
+  aloft_http_response response = {.struct_size = sizeof response, .length = 7};
+  FILE *file = tmpfile();
+  CHECK(file != NULL && write(fileno(file), "a file", 6) == 6);
+  EXPECT(ALOFT_EINVAL, aloft_http_respond_file(exchange, &response, fileno(file), 0));
+  response.length = 0;
+  EXPECT(ALOFT_EINVAL, aloft_http_respond_file(exchange, &response, fileno(file), 7));
+  EXPECT(ALOFT_EINVAL, aloft_http_respond_file(exchange, &response, -1, 0));
+  if (is_huge) CHECK(ftruncate(fileno(file), 1 << 30) == 0);
+  OK(aloft_http_respond_file(exchange, &response, fileno(file), 2));
+  fclose(file);
+}
+
 static void on_request(aloft_exchange exchange, const aloft_http_request *request, void *context) {
   static const aloft_websocket_callbacks sockets = {
       .struct_size = sizeof sockets, .on_open = on_socket_open, .on_message = on_message,
@@ -119,6 +132,8 @@ static void on_request(aloft_exchange exchange, const aloft_http_request *reques
     aloft_http_response response = {.struct_size = sizeof response, .length = STREAM_BYTES};
     OK(aloft_http_begin(exchange, &response));
     go_on(exchange);
+  } else if (strcmp(request->path, "/file") == 0) {
+    respond_file(exchange, request->query != NULL && request->query[0] != '\0');
   } else if (strcmp(request->path, "/chunks") == 0) {
     aloft_http_response response = {.struct_size = sizeof response};
     OK(aloft_http_begin(exchange, &response));
@@ -244,6 +259,21 @@ static void test_stream(void) {
   close(s);
 }
 
+// This program doesn't ignore SIGPIPE, which a write to a client that has left would raise.
+static void test_file(void) {
+  static const char request[] = "GET /file?huge HTTP/1.1\r\n" LAST "\r\n";
+  const char *answer = ask("GET /file HTTP/1.1\r\n" LAST "\r\n");
+  CHECK(strstr(answer, "content-length: 4\r\n") != NULL && strstr(answer, "\r\n\r\nfile") != NULL);
+  for (int round = 0; round < 20; round++) {
+    left = (latch)LATCH_INIT(1);
+    int s = dial();
+    say(s, request, sizeof request - 1);
+    if (round % 2 == 0) hear(s, "\r\n\r\n");
+    close(s);
+    latch_wait(&left);
+  }
+}
+
 static void answer_late(void *argument) { respond(late, 200, argument); }
 
 static void test_late(void) {
@@ -362,6 +392,7 @@ int main(void) {
   port = (uint16_t)aloft_listener_port(runtime, listener);
   test_answers();
   test_stream();
+  test_file();
   test_late();
   test_wrong_length();
   test_socket();
