@@ -29,6 +29,10 @@ package struct Acceptor {
     fileprivate var progress: (reports: UInt64, since: UInt64)?
     /// The position of the loop that gets the next descriptor of a shared listener.
     fileprivate var nextSibling: Int = 0
+
+    fileprivate mutating func endRejections(by listener: UInt16) {
+      listeners[Int(listener)]?.hasReportedRejection = false
+    }
   }
 
   /// An iteration admits at most this many arrivals more than have come during it.
@@ -68,7 +72,8 @@ package struct Acceptor {
   }
 
   private func handler(of index: UInt16) -> ConnectionHandler? {
-    Int(index) < storage.listeners.count ? storage.listeners[Int(index)]?.handler : nil
+    let listeners: [Listener?] = storage.listeners
+    return Int(index) < listeners.count ? listeners[Int(index)]?.handler : nil
   }
 
   /// The listeners whose handlers meet a condition.
@@ -152,7 +157,7 @@ package struct Acceptor {
     // The listener may have been closed after the driver accepted the connection.
     guard let handler = handler(of: listener) else { return loop.output.enqueue(.reset, slot) }
     // A connection that needs a handshake may still be rejected.
-    if handler.security == nil { storage.listeners[Int(listener)]?.hasReportedRejection = false }
+    if handler.security == nil { storage.endRejections(by: listener) }
     storage.arrivals.append(Arrival(slot: slot, listener: listener))
   }
 
@@ -223,7 +228,7 @@ package struct Acceptor {
         loop.output.enqueue(.reset, slot)
         return reject(listener: arrival.listener, status: -EBUSY)
       }
-      storage.listeners[Int(arrival.listener)]?.hasReportedRejection = false
+      storage.endRejections(by: arrival.listener)
     }
     loop.statistics.accepted.add(1)
     guard let state = unsafe loop.connections.insert(slot, handler, phase: .open) else { return }

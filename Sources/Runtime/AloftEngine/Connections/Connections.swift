@@ -28,7 +28,10 @@ package struct Connections {
 
   @inlinable init(loop: EventLoop) { self.loop = loop }
 
-  @inline(__always) package var table: ConnectionTable { _read { yield storage.table } }
+  /// This avoids `storage`, because an accessor that another yields from isn't inlined.
+  @inline(__always) package var table: ConnectionTable {
+    _read { yield loop.connectionStorage.table }
+  }
   package var count: Int { storage.table.count }
   var lastGeneration: UInt32 { storage.lastGeneration }
 

@@ -37,7 +37,7 @@ package struct Mailboxes {
 
   @inlinable init(loop: EventLoop) { self.loop = loop }
 
-  @inline(__always) var table: MailboxTable { _read { yield storage.table } }
+  @inline(__always) var table: MailboxTable { _read { yield loop.mailboxStorage.table } }
   @inline(__always) var gates: MailboxGates { storage.gates }
   package var count: Int { storage.table.count }
   /// The number of different sets of options that are in use.

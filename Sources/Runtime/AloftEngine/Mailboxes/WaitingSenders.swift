@@ -177,7 +177,7 @@ package struct WaitingSenders {
     -> UInt32
   {
     var left: UInt32 = credits
-    guard let queue: WaitingSendQueue = storage.queues[slot] else { return left }
+    guard let queue: WaitingSendQueue = loop.waiterStorage.queues[slot] else { return left }
     while left > 0, unsafe !state.pointee.flags.contains(.dead), let send = queue.popFirst() {
       let isWithdrawn: Bool = send.isWithdrawn
       if send.block != nil, !isWithdrawn { left -= 1 }
