@@ -16,6 +16,7 @@ static aloft_exchange late; // to be answered by the main thread
 static latch came = LATCH_INIT(1), left = LATCH_INIT(1), full = LATCH_INIT(1),
              socket_closed = LATCH_INIT(1);
 static size_t streamed;
+static _Thread_local uint64_t file_connection; // no callback may follow its response
 
 static void respond(aloft_exchange exchange, uint32_t status, const char *body) {
   aloft_http_response response = {.struct_size = sizeof response, .status = status, .body = body,
@@ -111,6 +112,7 @@ static void respond_file(aloft_exchange exchange, int is_huge) {
   if (is_huge) CHECK(ftruncate(fileno(file), 1 << 30) == 0);
   OK(aloft_http_respond_file(exchange, &response, fileno(file), 2));
   fclose(file);
+  file_connection = exchange.connection.id;
 }
 
 static void on_request(aloft_exchange exchange, const aloft_http_request *request, void *context) {
@@ -173,6 +175,7 @@ static void on_body(aloft_exchange exchange, const void *data, size_t length, vo
 static void on_end(aloft_exchange exchange, void *context) {
   char *body = aloft_user_data(exchange.connection);
   (void)context;
+  CHECK(exchange.connection.id != file_connection);
   if (body == NULL) return;
   respond(exchange, 0, body);
   free(body);
@@ -180,11 +183,13 @@ static void on_end(aloft_exchange exchange, void *context) {
 
 static void on_writable(aloft_exchange exchange, void *context) {
   (void)context;
+  CHECK(exchange.connection.id != file_connection);
   go_on(exchange);
 }
 
 static void on_close(aloft_exchange exchange, void *context) {
   (void)context;
+  CHECK(exchange.connection.id != file_connection);
   EXPECT(ALOFT_ECLOSED, aloft_http_finish(exchange));
   latch_down(&left);
 }
@@ -265,12 +270,10 @@ static void test_file(void) {
   const char *answer = ask("GET /file HTTP/1.1\r\n" LAST "\r\n");
   CHECK(strstr(answer, "content-length: 4\r\n") != NULL && strstr(answer, "\r\n\r\nfile") != NULL);
   for (int round = 0; round < 20; round++) {
-    left = (latch)LATCH_INIT(1);
     int s = dial();
     say(s, request, sizeof request - 1);
     if (round % 2 == 0) hear(s, "\r\n\r\n");
     close(s);
-    latch_wait(&left);
   }
 }
 

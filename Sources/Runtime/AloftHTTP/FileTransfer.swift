@@ -19,9 +19,10 @@ extension HTTPResponse {
     guard range.lowerBound >= 0, range.upperBound <= file.size else {
       return HTTPResponse(HTTPStatus(416), ["content-range": "bytes */\(file.size)"])
     }
-    return .stream(status, fields: fields, length: range.count) { writer in
+    let content: Content = .stream(length: range.count, .file) { writer in
       try await FileTransfer(file: file, writer: writer).send(range)
     }
+    return HTTPResponse(status, fields, content)
   }
 }
 

@@ -22,6 +22,8 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     var isGet: Bool = false
     /// The task that answers has no end by itself.
     var isEndless = false
+    /// The server sends a file. As after a complete response, the handler gets no further calls.
+    var isFile: Bool = false
     var isVersion10 = false
     var closes = false
     /// The client waits for a sign before it sends its body.
@@ -167,7 +169,11 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
       let writers = exchange.writers
       exchange.writers = []
       for writer in writers { writer.complete(.success(())) }
-      if let responder { responder.writable() } else { server.handler.writable(handle) }
+      if let responder {
+        responder.writable()
+      } else if !exchange.isFile {
+        server.handler.writable(handle)
+      }
     }
     goOn()
   }
@@ -201,7 +207,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
 
   /// This connection's last answer is under way, if any is.
   private func windUp() {
-    if isAnswerOwed {
+    if isAnswerOwed, !exchange.isFile {
       if exchange.isEndless { exchange.task?.cancel() }
       if let responder { responder.draining() } else { server.handler.draining(handle) }
     }
@@ -226,7 +232,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     if !exchange.isAnswerOver {
       if let responder = responder.take() {
         responder.closed()
-      } else {
+      } else if !exchange.isFile {
         server.handler.closed(handle)
       }
       exchange.task?.cancel()
@@ -386,7 +392,10 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
   private static let droppedBytesMax = 64 << 10
 
   private func receivedBody(_ bytes: RawSpan) {
-    guard exchange.isAnswerOver else { return server.handler.receivedBody(handle, bytes) }
+    guard exchange.isAnswerOver else {
+      if !exchange.isFile { server.handler.receivedBody(handle, bytes) }
+      return
+    }
     dropped = Int32(clamping: Int(dropped) + bytes.byteCount)
     if dropped > Self.droppedBytesMax { close() }
   }
@@ -395,7 +404,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     exchange.isRequestOver = true
     expect(.nothing)
     if exchange.isAnswerOver { return exchangeEnded() }
-    server.handler.requestEnded(handle)
+    if !exchange.isFile { server.handler.requestEnded(handle) }
   }
 
   private func exchangeEnded() {
@@ -709,7 +718,8 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     guard isCurrent(number) else { return }
     // An EventSource resumes only a GET. The events that answer other methods would be lost.
     let isEndless: Bool = kind == .endless || kind == .events && (exchange.isGet || exchange.isHead)
-    exchange.isEndless = isEndless
+    (exchange.isEndless, exchange.isFile) = (isEndless, kind == .file)
+    if kind == .file { dropBody() }
     exchange.task = Task(executorPreference: eventLoop.executor, operation: body)
     if isEndless, mustEndSoon { exchange.task?.cancel() }
   }

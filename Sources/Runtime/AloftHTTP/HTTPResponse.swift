@@ -7,7 +7,7 @@ public import AloftHTTPCodec
 /// `date`, and whatever says how long the body is, are added to the fields.
 public struct HTTPResponse: Sendable {
   /// Whether a stream has an end of its own. For `events`, the request's method decides.
-  enum StreamKind: Sendable { case finite, endless, events }
+  enum StreamKind: Sendable { case finite, file, endless, events }
 
   enum Content: Sendable {
     case bytes
@@ -40,7 +40,7 @@ public struct HTTPResponse: Sendable {
 
   package enum UsualFields: Sendable { case plainText, hypertext, json }
 
-  private init(_ status: HTTPStatus, _ fields: HTTPFields, _ content: Content) {
+  init(_ status: HTTPStatus, _ fields: HTTPFields, _ content: Content) {
     self.status = status
     ownFields = fields
     self.content = content

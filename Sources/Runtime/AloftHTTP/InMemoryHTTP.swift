@@ -94,7 +94,7 @@ extension HTTPResponse {
     case .stream(_, let kind, let produce):
       try await Self.relay(produce, to: write)
       // A stream may return normally because it was cancelled, and its body is then incomplete.
-      if kind == .finite { try Task.checkCancellation() }
+      if kind == .finite || kind == .file { try Task.checkCancellation() }
     case .webSocket: throw HTTPError(.notImplemented, "a WebSocket needs a connection of Aloft's")
     }
   }
