@@ -684,6 +684,17 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
 
   // MARK: Bodies and upgrades
 
+  /// Applies a route's limit, or else the server's. Returns false if the request was rejected.
+  func limitBody(to routeBytesMax: Int?) -> Bool {
+    do throws(HTTPError) {
+      try parser.limitBody(to: routeBytesMax ?? server.options.bodyBytesMax)
+      return true
+    } catch {
+      refuse(error, for: .bodyBytesMax)
+      return false
+    }
+  }
+
   func pauseBody(_ number: UInt32) {
     guard isCurrent(number), !exchange.isRequestOver else { return }
     exchange.isBodyPaused = true

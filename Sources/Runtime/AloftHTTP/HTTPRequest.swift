@@ -14,6 +14,8 @@ public struct HTTPRequest: Sendable {
   public let connection: Connection
   /// The client, for any thread: its address, and with the module AloftTLS `peer.tls`.
   public let peer: ConnectionPeer
+  /// The route that a router has chosen for this request.
+  var route: Route?
 
   /// The client's address, for any thread.
   public var remoteAddress: SocketAddress? { peer.address }
@@ -213,6 +215,8 @@ extension HTTPError {
 final class TaskHandler: HTTPHandler {
   private let respond: @Sendable (HTTPRequest) async throws -> HTTPResponse
   private let shortcut: (any HTTPShortcut)?
+  /// The routes of a server with a router, which answer in place of `respond`.
+  let routes: RouteTable?
 
   init(
     _ respond: @escaping @Sendable (HTTPRequest) async throws -> HTTPResponse,
@@ -220,6 +224,13 @@ final class TaskHandler: HTTPHandler {
   ) {
     self.shortcut = shortcut
     self.respond = respond
+    routes = nil
+  }
+
+  init(_ routes: RouteTable) {
+    self.routes = routes
+    shortcut = nil
+    respond = { _ in throw HTTPError.notFound }
   }
 
   func received(_ head: HTTPRequestHead, _ exchange: HTTPExchange) {
@@ -231,8 +242,10 @@ final class TaskHandler: HTTPHandler {
       exchange.context = body
       return
     }
+    let route: Route? = routes?.route(for: head)
     var body = exchange.core.share.noBody
     if head.framing != .none {
+      if let route, !exchange.core.limitBody(to: route.bodyBytesMax) { return }
       body = HTTPBody(exchange)
       if case .length(let count) = head.framing { body.awaitedBytes = count }
       exchange.context = body
@@ -240,9 +253,9 @@ final class TaskHandler: HTTPHandler {
       if head.hasExpectation { exchange.pauseBody() }
     }
     let request = HTTPRequest(
-      head: head, body: body, connection: exchange.connection, peer: exchange.peer)
+      head: head, body: body, connection: exchange.connection, peer: exchange.peer, route: route)
     guard exchange.core.isCurrent(exchange.number) else { return }
-    let respond = respond
+    let respond = route?.respond ?? respond
     let task = exchange.core.share.tasks.start(on: exchange.eventLoop) {
       do {
         let response: HTTPResponse = try await respond(request)

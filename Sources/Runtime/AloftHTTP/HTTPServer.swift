@@ -96,7 +96,8 @@ public final class HTTPServer: ConnectionHandler, Sendable {
     var limits = HTTPRequestParser.Limits()
     limits.headBytes = options.headBytesMax
     limits.fields = options.fieldsMax
-    limits.bodyBytes = options.bodyBytesMax
+    // With a router, the limit is applied when the request's route is known.
+    limits.bodyBytes = (handler as? TaskHandler)?.routes == nil ? options.bodyBytesMax : .max
     if options.scriptRules != nil { limits.methodBytes = .max }
     self.limits = limits
     headMilliseconds = options.headTimeout.wholeMilliseconds

@@ -41,14 +41,15 @@ extension HTTPRequest {
   /// The same request with other header fields.
   package func with(fields: HTTPFields) -> HTTPRequest {
     let head = HTTPRequestHead(method: method, target: head.target, fields: fields)
-    return HTTPRequest(head: head, body: body, connection: connection, peer: peer)
+    return HTTPRequest(head: head, body: body, connection: connection, peer: peer, route: route)
   }
 
   /// The same request with a body that has been read.
   package func with(body bytes: [UInt8]) -> HTTPRequest { with(DeferredBody(nil) { bytes }) }
 
-  private func with(_ body: DeferredBody) -> HTTPRequest {
-    HTTPRequest(head: head, body: HTTPBody(nil, body), connection: connection, peer: peer)
+  func with(_ body: DeferredBody) -> HTTPRequest {
+    HTTPRequest(
+      head: head, body: HTTPBody(nil, body), connection: connection, peer: peer, route: route)
   }
 }
 

@@ -31,7 +31,7 @@ package struct HTTPRequestParser: Sendable {
   private enum State: Sendable {
     case head
     case length(left: Int)
-    case chunked(ChunkedBody)
+    case chunked(ChunkedBody, bytesMax: Int)
     case trailers
   }
 
@@ -60,6 +60,15 @@ package struct HTTPRequestParser: Sendable {
     }
   }
 
+  /// Sets the limit of the body whose head has just been read. Later requests have `limits` again.
+  package mutating func limitBody(to bytesMax: Int) throws(HTTPError) {
+    switch state {
+    case .length(let left) where left > bytesMax: throw HTTPError.bodyTooLarge(bytesMax)
+    case .chunked(let body, _): state = .chunked(body, bytesMax: bytesMax)
+    default: break
+    }
+  }
+
   /// Reads on from `at`, which is moved to behind what was read.
   package mutating func next(
     _ bytes: RawSpan, _ at: inout Int, into head: inout HTTPRequestHead
@@ -76,9 +85,9 @@ package struct HTTPRequestParser: Sendable {
       state = .length(left: left - count)
       at += count
       return .body(at - count..<at)
-    case .chunked(var body):
-      let event = try body.next(bytes, &at, max: limits.bodyBytes)
-      state = .chunked(body)
+    case .chunked(var body, let bytesMax):
+      let event = try body.next(bytes, &at, max: bytesMax)
+      state = .chunked(body, bytesMax: bytesMax)
       switch event {
       case .needsMore: return .needsMore
       case .content(let range): return .body(range)
@@ -125,7 +134,7 @@ package struct HTTPRequestParser: Sendable {
     case .length(let length):
       guard length <= limits.bodyBytes else { throw HTTPError.bodyTooLarge(limits.bodyBytes) }
       state = .length(left: length)
-    case .chunked: state = .chunked(ChunkedBody())
+    case .chunked: state = .chunked(ChunkedBody(), bytesMax: limits.bodyBytes)
     }
     return .head
   }
