@@ -381,7 +381,7 @@ let integrationModules: [Target] = [
   // Distributed actors that live on nodes.
   module("AloftDistributed", ["AloftNode"]),
   // `Codable` values as JSON. Nothing else depends on these, for they load Foundation.
-  module("AloftJSON", ["Aloft", "AloftJSONCodec"]),
+  module("AloftJSON", ["AloftHTTP", "AloftJSONCodec"]),
   module("AloftNodeJSON", ["AloftJSON", "AloftNode"]),
 ].map(placed(in: "Integrations"))
 
@@ -465,6 +465,9 @@ let examples: [Target] = [
   example("example-list", ["AloftNode"]),
   example("example-notes", ["AloftHTTP", "AloftNode"]),
   example("example-service", ["AloftHTTP", "AloftNode"]),
+  .executableTarget(
+    name: "example-web", dependencies: ["AloftNodeHTTP", "AloftNodeJSON"],
+    path: "Benchmarks/Examples/example-web", exclude: ["public"], swiftSettings: strict),
   example("example-room", ["Aloft"]),
   example("example-jobs", ["Aloft"]),
   example("example-crowd", ["Aloft"]),
@@ -551,6 +554,7 @@ let suites: [Target] = [
   suite(
     "ExampleTests", of: examples.map(\.name) + ["example-chat", "example-chat-cluster"],
     ["AloftNodeC", "Repository", "TestSupport"]),
+  suite("WebServiceTests", of: ["AloftJSON", "example-web"], ["AloftClientCore", "TestSupport"]),
   suite("TidyTests", of: [], ["Repository", "TestSupport"]),
 ]
 

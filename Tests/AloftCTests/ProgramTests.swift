@@ -12,7 +12,7 @@ struct ProgramTests {
       "attempts", "borrowers", "mistakes", "holds", "uncaught",
       "supervision", "closing", "ports", "rounds", "posts", "addresses", "paths",
       "http", "together", "order", "backlogs", "calls", "room", "returning",
-      "watches", "blocking", "framing", "ended", "congestion", "threads", "logs",
+      "watches", "blocking", "framing", "ended", "congestion", "threads", "logs", "web",
     ]
     // Theirs are the exits and the signals, too, and a fork copies their threads' state.
     + (Workbench.sanitizer == nil

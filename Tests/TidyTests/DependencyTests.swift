@@ -166,7 +166,7 @@ struct DependencyTests {
       ("Package.swift", "TidyTests"),
       ("include/aloft/pool.h", "AloftCTests AloftMCPCTests AloftNodeCTests"),
       ("Tests/c/errors.c", "AloftCTests AloftMCPCTests AloftNodeCTests"),
-      ("Tests/AloftHTTPTests/Browser.swift", "AloftHTTPTests ChatClusterTests"),
+      ("Tests/AloftHTTPTests/Browser.swift", "AloftHTTPTests ChatClusterTests WebServiceTests"),
       ("Tests/AloftLeaseTests/PoolTests.swift", "AloftLeaseTests"),
       ("Tests/Support/ModelChecker/Model.swift", "AloftAtomicsModelTests AloftReadCacheModelTests"),
       ("Tests/Support/LoopsProbe/Main.swift", "loops-probe"),

@@ -89,7 +89,7 @@ struct ImportTests {
   private static func allowedAtRim(_ module: Substring) -> Set<String>? {
     switch module {
     case "Aloft": belowWings.union(wings).union(system).union(["AloftFigures", "Builtin"])
-    case "AloftHTTP": system.union(["Aloft", "AloftAtomics", "AloftHTTPCodec"])
+    case "AloftHTTP": system.union(["Aloft", "AloftAtomics", "AloftEngine", "AloftHTTPCodec"])
     case "AloftDeflate": system.union(["AloftHTTP", "AloftHTTPCodec", "CZlib"])
     case "AloftTLS":
       system.union([
@@ -113,7 +113,7 @@ struct ImportTests {
       system.union(["AloftAtomics", "AloftMCPCore", "AloftNode", "AloftSession"])
     case "aloft-mcp": gateway
     // Foundation's types are allowed in these alone, which nothing else imports.
-    case "AloftJSON": ["Aloft", "AloftJSONCodec", "FoundationEssentials"]
+    case "AloftJSON": http.union(["AloftJSONCodec", "FoundationEssentials"])
     case "AloftNodeJSON":
       [
         "Aloft", "AloftAtomics", "AloftCluster", "AloftJSON", "AloftJSONCodec", "AloftMembership",

@@ -280,6 +280,10 @@ static void use_http(aloft_runtime *r, aloft_exchange e) {
   EXPECT(ALOFT_ECLOSED, aloft_http_abort(e));
   EXPECT(ALOFT_ECLOSED, aloft_http_pause_body(e));
   EXPECT(ALOFT_ECLOSED, aloft_http_resume_body(e));
+  aloft_http_request request = {.struct_size = sizeof request, .method = "GET", .path = "/"};
+  char value[2];
+  EXPECT(ALOFT_ECLOSED, aloft_http_respond_folder(e, &request, ".", "/", NULL));
+  OK(aloft_http_query_value("a=1", "a", 0, value, sizeof value, NULL));
   EXPECT(ALOFT_ECLOSED, aloft_http_upgrade(e, NULL, &socket_calls, NULL));
   EXPECT(ALOFT_ECLOSED, aloft_websocket_send(old.socket, ALOFT_WEBSOCKET_TEXT, "t", 1));
   EXPECT(ALOFT_ECLOSED, aloft_websocket_ping(old.socket, "p", 1));

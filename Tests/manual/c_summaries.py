@@ -109,6 +109,8 @@ SUMMARIES: dict[str, str] = {
     "aloft_worker_progress": "Reports that a worker is alive",
     "aloft_monitor_start": "Reports a mailbox's end",
     "aloft_http_value": "Reads a request's header",
+    "aloft_http_query_value": "Decodes a value of a query or a form",
+    "aloft_http_respond_folder": "Responds with a file of a folder",
     "aloft_http_listen": "Listens for HTTP",
     "aloft_http_write": "Writes a part of the body",
     "aloft_http_abort": "Resets an unfinished response",

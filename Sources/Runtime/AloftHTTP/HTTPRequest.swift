@@ -278,6 +278,10 @@ final class TaskHandler: HTTPHandler {
   static func fail(_ exchange: HTTPExchange, _ error: any Error) {
     exchange.core.forgetTask(exchange.number)
     guard let error = error as? HTTPError else {
+      if exchange.core.server.hasRouter, let response: HTTPResponse = .retry(after: error) {
+        exchange.respond(response)
+        return
+      }
       return exchange.core.failed(exchange.number, error)
     }
     if error.isAboveCollectLimit { exchange.core.noteRejection(error, for: .collect) }

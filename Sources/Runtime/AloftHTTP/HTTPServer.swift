@@ -18,7 +18,8 @@ import AloftHTTPCodec
 /// cancelled when the client goes away. An `HTTPError` that it throws becomes the answer; any other
 /// error becomes 500, and is reported as uncaught: see `Options.onUncaughtError`.
 ///
-/// For the hot path there is `init(_:handler:)`, whose handler is called without a task.
+/// `init(_:router:)` chooses a closure by method and path. For the hot path there is
+/// `init(_:handler:)`, whose handler is called without a task.
 public final class HTTPServer: ConnectionHandler, Sendable {
   /// Limits and time-outs.
   public struct Options: Sendable {
@@ -68,6 +69,7 @@ public final class HTTPServer: ConnectionHandler, Sendable {
   let hasWritable: Bool
   /// Whether the handler is a `TaskHandler`, which keeps the heads of its requests.
   let runsTasks: Bool
+  let hasRouter: Bool
   package let limits: HTTPRequestParser.Limits
   let headMilliseconds: Int
   let bodyMilliseconds: Int
@@ -93,11 +95,12 @@ public final class HTTPServer: ConnectionHandler, Sendable {
     self.handler = handler
     hasWritable = handler.hearsOfRoom
     runsTasks = handler is TaskHandler
+    hasRouter = (handler as? TaskHandler)?.routes != nil
     var limits = HTTPRequestParser.Limits()
     limits.headBytes = options.headBytesMax
     limits.fields = options.fieldsMax
     // With a router, the limit is applied when the request's route is known.
-    limits.bodyBytes = (handler as? TaskHandler)?.routes == nil ? options.bodyBytesMax : .max
+    limits.bodyBytes = hasRouter ? .max : options.bodyBytesMax
     if options.scriptRules != nil { limits.methodBytes = .max }
     self.limits = limits
     headMilliseconds = options.headTimeout.wholeMilliseconds

@@ -14,6 +14,7 @@ public func fuzzOne(_ start: UnsafePointer<UInt8>, _ count: Int) -> Int32 {
     requests(bytes, cut: cut, &inPieces)
     precondition(whole == inPieces, "requests depend on where they are cut")
     Differential.compare(UnsafeBufferPointer(start: start + 1, count: count - 1))
+    WebFuzz.check(Array(copying: bytes), size: cut)
   } else {
     messages(bytes, cut: 0, &whole)
     messages(bytes, cut: cut, &inPieces)

@@ -61,6 +61,10 @@ public struct SessionFailure: Error, Hashable, Sendable, CustomStringConvertible
   }
 }
 
+extension SessionFailure: RetryableError {
+  package var isRetryable: Bool { [.busy, .notAccepting, .uncertain, .weaker].contains(code) }
+}
+
 extension SessionFailure.Code {
   /// Nil if it was done.
   fileprivate init?(_ code: SessionCode) {

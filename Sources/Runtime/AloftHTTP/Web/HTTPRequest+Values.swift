@@ -3,7 +3,7 @@ import AloftHTTPCodec
 extension HTTPRequest {
   /// The decoded parameters of the route's path. A wildcard without a name is called `*`.
   public var parameters: HTTPParameters {
-    HTTPParameters(kind: "path parameter", pairs: route?.pattern.parameters(in: path) ?? [])
+    HTTPParameters(kind: "path parameter", pairs: route?.pattern.parameters(of: head) ?? [])
   }
 
   /// The query, decoded as the URL standard says. Each use of this property decodes it again.

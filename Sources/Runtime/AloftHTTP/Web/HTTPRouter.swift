@@ -21,7 +21,7 @@ public final class HTTPRouter: Sendable {
   public typealias Handler = @Sendable (HTTPRequest) async throws -> HTTPResponse
   /// Answers a request itself, or passes it to `next` and may change the response.
   public typealias Middleware =
-    @Sendable (_ request: HTTPRequest, _ next: Handler) async throws -> HTTPResponse
+    @Sendable (_ request: HTTPRequest, _ next: @escaping Handler) async throws -> HTTPResponse
 
   private struct Group {
     /// Nil for the router itself, which is group 0.
@@ -50,7 +50,7 @@ public final class HTTPRouter: Sendable {
   private let storage: Storage
   private let groupIndex: Int
   /// Empty, or a path without a slash at its end.
-  private let prefix: String
+  let prefix: String
 
   /// Creates a router without routes.
   public convenience init() { self.init(Storage(), groupIndex: 0, prefix: "") }

@@ -42,15 +42,17 @@ struct RoutePattern: Sendable {
     return name.hasSuffix("...") ? (.wildcard, name.dropLast(3)) : (.parameter, name)
   }
 
-  /// Returns the decoded parameters of a path that matches this pattern.
-  func parameters(in path: String) -> [(name: String, value: String)] {
-    let parts: [ArraySlice<UInt8>] = split(path)
-    return names.map { ($0.name, URLEncoding.text(parts[$0.position + 1])) }
+  /// Returns the decoded parameters of a request whose path matches this pattern.
+  func parameters(of head: HTTPRequestHead) -> [(name: String, value: String)] {
+    names.map { name, position in
+      let encoded: ArraySlice<UInt8> =
+        segments[position] == .wildcard ? rest(of: head) : head.pathSegment(at: position)
+      return (name, URLEncoding.text(encoded))
+    }
   }
 
-  /// Splits a matching path at its slashes. The last part has all that a wildcard matches.
-  func split(_ path: String) -> [ArraySlice<UInt8>] {
-    Array(path.utf8).split(
-      separator: UInt8(ascii: "/"), maxSplits: segments.count, omittingEmptySubsequences: false)
+  /// Returns the part of a request's path that the wildcard matches, as it was sent.
+  func rest(of head: HTTPRequestHead) -> ArraySlice<UInt8> {
+    head.path(fromSegment: segments.count - 1)
   }
 }

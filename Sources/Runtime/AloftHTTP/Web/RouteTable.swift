@@ -72,7 +72,8 @@ final class RouteTable: Sendable {
     return found
   }
 
-  private static func rejection(allowing methods: Set<String>) throws -> HTTPResponse {
+  /// Returns 405 with the allowed methods, and throws 404 if there are none.
+  static func rejection(allowing methods: Set<String>) throws -> HTTPResponse {
     guard !methods.isEmpty else { throw HTTPError.notFound }
     let list: String = methods.union(methods.contains("GET") ? ["HEAD"] : []).sorted()
       .joined(separator: ", ")

@@ -21,7 +21,10 @@ package enum URLEncoding {
 
   /// Decodes to a string, in which U+FFFD replaces invalid UTF-8.
   package static func text(_ text: ArraySlice<UInt8>, plusIsSpace: Bool = false) -> String {
-    String(decoding: decode(text, plusIsSpace: plusIsSpace), as: UTF8.self)
+    guard text.contains(where: { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "+") }) else {
+      return String(decoding: text, as: UTF8.self)
+    }
+    return String(decoding: decode(text, plusIsSpace: plusIsSpace), as: UTF8.self)
   }
 
   /// Returns the decoded names and values of a query or a form, in their order.

@@ -1,0 +1,1 @@
+../AloftHTTPTests/Browser.swift
