@@ -46,6 +46,10 @@ SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
         "node: Node, messageID: String, room: Topic, inbox: Topic, request: HTTPRequest, "
         "login: Session",
     ),
+    "WEB.md": (
+        "AloftHTTP",
+        "router: HTTPRouter, userOfLogin: @escaping @Sendable (String?) async throws -> String?",
+    ),
 }
 SWIFT_TYPES: str = """import AloftMCP
 struct Film: Decodable { var scenes: [String] }

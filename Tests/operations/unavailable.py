@@ -24,10 +24,10 @@ def post(port: int, path: str) -> tuple[int, str | None] | None:
     return None
 
 
-def check(program: Path) -> None:
+def check(program: Path, prefix: str) -> None:
     ports = free_ports(2)
     # No session can have the long name, so a later attempt won't help.
-    answers = {"/rooms/tea": (503, "1"), "/rooms/" + "a" * 300: (400, None)}
+    answers = {prefix + "tea": (503, "1"), prefix + "a" * 300: (400, None)}
     with tempfile.TemporaryDirectory() as folder:
         process = subprocess.Popen([program, "1", *map(str, ports)], cwd=folder)
         try:
@@ -42,5 +42,5 @@ def check(program: Path) -> None:
 
 
 if __name__ == "__main__":
-    for name in "example-notes", "example-chat-cluster":
-        check(Path(sys.argv[1]).resolve() / name)
+    for name, prefix in ("example-notes", "/"), ("example-chat-cluster", "/rooms/"):
+        check(Path(sys.argv[1]).resolve() / name, prefix)

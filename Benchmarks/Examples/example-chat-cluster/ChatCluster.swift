@@ -30,27 +30,34 @@ struct ChatCluster: AsyncProgram {
     if let file = setting("CHAT_CERTIFICATE") {
       connections.security = .tls(try TLSServer([TLSCertificate(file: file)]))
     }
-    let server = HTTPServer { try await respond(to: $0, node.sessions) }
+    let server = HTTPServer(router: routes(node.sessions))
     _ = try await runtime.listen(on: .init(host, ports[1]), options: connections, handler: server)
     log("node \(await node.status()?.node ?? 0) serves \(host):\(ports[1])\n")
     await ShutdownSignal.wait()
     await runtime.shutdown(within: .seconds(2))
   }
 
-  static func respond(to request: HTTPRequest, _ sessions: Sessions) async throws -> HTTPResponse {
-    guard request.path.hasPrefix("/rooms/") else {
-      return .html(String(decoding: PackageResources.chat_html, as: UTF8.self))
+  static func routes(_ sessions: Sessions) -> HTTPRouter {
+    let router = HTTPRouter()
+    router.get("/") { _ in .html(String(decoding: PackageResources.chat_html, as: UTF8.self)) }
+    router.get("/rooms/:name") {
+      .events(of: [sessions.topic($0.path)], resuming: $0, from: .oldest)
     }
-    let room: Topic = sessions.topic(request.path)
-    if request.method != .post { return .events(of: [room], resuming: request, from: .oldest) }
-    // Other sites' pages can't send this field.
-    guard let key = request.fields["idempotency-key"] else { return .text("no key\n", .badRequest) }
-    do {
-      return .text("\(try await room.publish(request.body.collect(upTo: 3 << 10), key: key))")
-    } catch let failure as SessionFailure {
-      let isPermanent: Bool = [.limit, .invalid, .exists].contains(failure.code)
-      return isPermanent ? .text("\(failure)\n", .badRequest) : .unavailable("\(failure)\n")
+    router.post("/rooms/:name", bodyBytesMax: 3 << 10) { request in
+      // Other sites' pages can't send this field.
+      guard let key = request.fields["idempotency-key"] else {
+        return .text("no key\n", .badRequest)
+      }
+      let room: Topic = sessions.topic(request.path)
+      do {
+        return .text("\(try await room.publish(request.body.collect(), key: key))")
+      } catch let failure as SessionFailure
+        where [.limit, .invalid, .exists].contains(failure.code)
+      {
+        return .text("\(failure)\n", .badRequest)
+      }
     }
+    return router
   }
 
   @Sendable static func report(_ event: Node.Event) {

@@ -13,13 +13,12 @@ struct Chat: AsyncProgram {
     let room = try runtime.registry.group("room")
     var options = WebSocketOptions()
     options.awaitsOtherWriters = false  // A shutdown needn't wait for other members' messages.
-    let server = HTTPServer { [options] request in
-      switch request.path {
-      case "/": page
-      case "/chat": .webSocket(options) { try await talk($0, in: room, of: runtime) }
-      default: throw HTTPError(.notFound, "there are / and /chat")
-      }
+    let router = HTTPRouter()
+    router.get("/") { _ in page }
+    router.get("/chat") { [options] _ in
+      .webSocket(options) { try await talk($0, in: room, of: runtime) }
     }
+    let server = HTTPServer(router: router)
     let listener = try await runtime.listen(on: .init("127.0.0.1", port), handler: server)
     print("http://\(listener.address)/")
     await ShutdownSignal.wait(orInputPipeCloses: true)

@@ -5,7 +5,8 @@ import AloftTLS
 
 /// One request or message of a client on a socket, with all that the server does for it.
 enum WebCase: String {
-  case frame, http, https, post, browser, cookie, notes
+  case frame, http, https, post, browser, cookie, notes, routed
+  case routedAmongMany = "routed-1000"
   case loggedIn = "login"
   /// At a node that doesn't own the login.
   case loggedInElsewhere = "login-lent"
@@ -14,6 +15,7 @@ enum WebCase: String {
   case webSocketHandler = "ws-handler"
 
   private static let shortRequest: String = "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
+  private static let routedRequest: String = "GET /hello HTTP/1.1\r\nHost: a\r\n\r\n"
 
   private final class Hello: HTTPHandler, WebSocketHandler {
     private let hello: HTTPResponse = .text("hello\n")
@@ -71,6 +73,8 @@ enum WebCase: String {
     case .webSocketHandler: return (HTTPServer(handler: Hello()), upgrade)
     case .webSocket: return (Self.chat(), upgrade)
     case .http: return (Self.first(), short)
+    case .routed: return (Self.routes(count: 10), Self.routedRequest)
+    case .routedAmongMany: return (Self.routes(count: 1_000), Self.routedRequest)
     case .browser: return (Self.first(), long)
     case .cookie: return (Self.welcome(), long)
     case .post:
@@ -85,8 +89,8 @@ enum WebCase: String {
       return (Self.account(sessions), Self.browserRequest(sid: cookie))
     case .notes:
       let sessions: Sessions = try await rig.join().sessions
-      _ = try await sessions.create(name: "/", options: Rig.durable)
-      return (HTTPServer { try await Self.notes($0, sessions) }, short)
+      _ = try await sessions.create(name: "/hello", options: Rig.durable)
+      return (Self.notes(sessions), Self.routedRequest)
     }
   }
 
@@ -131,6 +135,15 @@ enum WebCase: String {
     return server
   }
 
+  private static func routes(count: Int) -> HTTPServer {
+    // From docs/guides/WEB.md:
+    let router = HTTPRouter()
+    router.get("/hello") { _ in .text("hello\n") }
+    // End.
+    for number in 1..<count { router.get("/page\(number)") { _ in .text("\(number)") } }
+    return HTTPServer(router: router)
+  }
+
   private static func welcome() -> HTTPServer {
     HTTPServer { request in
       // From docs/guides/HTTP.md:
@@ -164,17 +177,17 @@ enum WebCase: String {
     }
   }
 
-  private static func notes(
-    _ request: HTTPRequest, _ sessions: Sessions
-  ) async throws -> HTTPResponse {
+  private static func notes(_ sessions: Sessions) -> HTTPServer {
     // From docs/start/SWIFT.md:
-    let (session, contents, _) = try await sessions.findOrCreate(
-      named: request.path, idleTimeout: .seconds(3_600))
-    guard request.method == .post else {
-      return .text(String(decoding: contents.state, as: UTF8.self))
+    @Sendable func find(_ request: HTTPRequest) async throws -> (Session, state: [UInt8]) {
+      let (session, contents, _) = try await sessions.findOrCreate(
+        named: request.path, idleTimeout: .seconds(3_600))
+      return (session, contents.state)
     }
+    let router = HTTPRouter()
+    router.get("/:name") { .text(String(decoding: try await find($0).state, as: UTF8.self)) }
     // End.
-    throw HTTPError(.methodNotAllowed, "\(session.id) is only read here")
+    return HTTPServer(router: router)
   }
 
   private static func browserRequest(sid: String) -> String {
