@@ -255,7 +255,8 @@ final class TaskHandler: HTTPHandler {
     let request = HTTPRequest(
       head: head, body: body, connection: exchange.connection, peer: exchange.peer, route: route)
     guard exchange.core.isCurrent(exchange.number) else { return }
-    let respond = route?.respond ?? respond
+    // `??` is generic, and would wrap the closure in two async thunks.
+    let respond: HTTPRouter.Handler = if let route { route.respond } else { respond }
     let task = exchange.core.share.tasks.start(on: exchange.eventLoop) {
       do {
         let response: HTTPResponse = try await respond(request)

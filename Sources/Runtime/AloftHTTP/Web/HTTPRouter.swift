@@ -23,10 +23,15 @@ public final class HTTPRouter: Sendable {
   public typealias Middleware =
     @Sendable (_ request: HTTPRequest, _ next: @escaping Handler) async throws -> HTTPResponse
 
+  /// An array of bare closures would wrap each in async thunks, which every request pays for.
+  private struct Layer {
+    let middleware: Middleware
+  }
+
   private struct Group {
     /// Nil for the router itself, which is group 0.
     let parent: Int?
-    var middleware: [Middleware] = []
+    var layers: [Layer] = []
     var crossOrigin: CrossOriginPolicy?
   }
 
@@ -131,7 +136,7 @@ public final class HTTPRouter: Sendable {
   /// before it. The first middleware is the outermost. That of the router also sees 404 and 405.
   @discardableResult
   public func add(middleware: @escaping Middleware) -> HTTPRouter {
-    change { $0.groups[groupIndex].middleware.append(middleware) }
+    change { $0.groups[groupIndex].layers.append(Layer(middleware: middleware)) }
     return self
   }
 
@@ -190,10 +195,11 @@ public final class HTTPRouter: Sendable {
     }
     func wrap(_ handler: @escaping Handler, in index: Int) -> Handler {
       var respond: Handler = handler
-      for middleware in lineage(index).flatMap({ $0.middleware.reversed() }) {
-        respond = { [next = respond] in try await middleware($0, next) }
+      for layer in lineage(index).flatMap({ $0.layers.reversed() }) {
+        respond = { [next = respond] in try await layer.middleware($0, next) }
       }
-      return policy(index)?.wrap(respond) ?? respond
+      guard let policy: CrossOriginPolicy = policy(index) else { return respond }
+      return policy.wrap(respond)
     }
     let routes: [Route] = definitions.routes.map { route, index in
       Route(
