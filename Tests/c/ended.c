@@ -274,6 +274,9 @@ static void use_http(aloft_runtime *r, aloft_exchange e) {
   aloft_listener web;
   EXPECT(ALOFT_ESHUTDOWN, aloft_http_listen(r, "127.0.0.1:0", NULL, NULL, &http_calls, NULL, &web));
   EXPECT(ALOFT_ECLOSED, aloft_http_respond(e, &response));
+  FILE *file = tmpfile();
+  EXPECT(ALOFT_ECLOSED, aloft_http_respond_file(e, &response, fileno(file), 0));
+  fclose(file);
   EXPECT(ALOFT_ECLOSED, aloft_http_begin(e, &response));
   EXPECT(ALOFT_ECLOSED, aloft_http_write(e, "w", 1));
   EXPECT(ALOFT_ECLOSED, aloft_http_finish(e));

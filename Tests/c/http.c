@@ -16,7 +16,7 @@ static aloft_exchange late; // to be answered by the main thread
 static latch came = LATCH_INIT(1), left = LATCH_INIT(1), full = LATCH_INIT(1),
              socket_closed = LATCH_INIT(1);
 static size_t streamed;
-static _Thread_local uint64_t file_connection; // no callback may follow its response
+static __thread uint64_t file_connection; // no callback may follow its response
 
 static void respond(aloft_exchange exchange, uint32_t status, const char *body) {
   aloft_http_response response = {.struct_size = sizeof response, .status = status, .body = body,

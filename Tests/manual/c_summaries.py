@@ -110,6 +110,7 @@ SUMMARIES: dict[str, str] = {
     "aloft_monitor_start": "Reports a mailbox's end",
     "aloft_http_value": "Reads a request's header",
     "aloft_http_query_value": "Decodes a value of a query or a form",
+    "aloft_http_respond_file": "Answers with a file, which another thread sends",
     "aloft_http_respond_folder": "Responds with a file of a folder",
     "aloft_http_listen": "Listens for HTTP",
     "aloft_http_write": "Writes a part of the body",

@@ -275,8 +275,8 @@ int aloft__descriptor_limit(uint64_t wanted, uint64_t *limit, uint64_t *in_use);
 // Zeroed pages straight from the system, so that freeing them gives them back. NULL: no memory.
 void *aloft__pages_allocate(size_t bytes);
 void aloft__pages_free(void *pages, size_t bytes);
-// Registers the process for aloft__barrier_pass. It fails with ALOFT_MEMBARRIER=0. In a process that
-// has several threads, the first call waits for an RCU grace period of some milliseconds.
+// Registers the process for aloft__barrier_pass. It fails with ALOFT_MEMBARRIER=0. In a process
+// that has several threads, the first call waits for an RCU grace period of 10 to 25 ms.
 int aloft__barrier_register(void);
 // A memory barrier on all threads of the process.
 int aloft__barrier_pass(void);

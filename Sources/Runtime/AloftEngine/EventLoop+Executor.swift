@@ -14,9 +14,9 @@ extension EventLoop {
     guard !stopRequested.load(ordering: .acquiring) || isCurrent else {
       throw AloftError(.closed, "the event loop has ended")
     }
-    let item: UInt = LoopJob.makeItem(followsMessages: followsMessages, body)
+    let item: UInt = JobBox.makeItem(followsMessages: followsMessages, body)
     if transport.send(item) { return }
-    _ = LoopJob.take(item)
+    _ = JobBox.take(item)
     let text: String =
       "the event loop's inbox is full: it has room for \(options.inboxCapacity) jobs of other "
       + "threads and \(options.laneCapacity) of each other loop: wait for room"
@@ -26,12 +26,12 @@ extension EventLoop {
   /// Like `execute`, but without a limit, for callers that each have at most one such job pending.
   /// If the loop has ended, the job is released without running.
   package func executeUnrefused(_ body: sending @escaping () -> Void) {
-    transport.sendUnbounded(LoopJob.makeItem(body))
+    transport.sendUnbounded(JobBox.makeItem(body))
   }
 
   /// Like `executeUnrefused`, but `body` also runs if the loop has ended: see `LateWork`.
   package func executeSurely(_ body: sending @escaping () -> Void) {
-    transport.sendUnbounded(LoopJob.makeItem(body) | ItemTag.sureJob)
+    transport.sendUnbounded(JobBox.makeItem(body) | ItemTag.sureJob)
   }
 }
 

@@ -38,7 +38,7 @@ extension EventLoop {
 
   @inlinable package var mailboxes: Mailboxes { Mailboxes(loop: self) }
   @inlinable package var router: MessageRouter { MessageRouter(loop: self) }
-  @inlinable package var delivery: MessageDelivery { MessageDelivery(loop: self) }
+  @inlinable package var delivery: MailboxDelivery { MailboxDelivery(loop: self) }
   var waitingSenders: WaitingSenders { WaitingSenders(loop: self) }
   package var feeders: MailboxFeeders { MailboxFeeders(loop: self) }
   var drains: MailboxDrains { MailboxDrains(loop: self) }

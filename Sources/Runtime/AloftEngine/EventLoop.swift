@@ -103,7 +103,7 @@ package final class EventLoop: @unchecked Sendable {
   @safe @exclusivity(unchecked) var threadLaneStorage: ThreadLanes.Storage = .init()
   @safe @exclusivity(unchecked) var mailboxStorage: Mailboxes.Storage
   @safe @exclusivity(unchecked) var routerStorage: MessageRouter.Storage = .init()
-  @safe @exclusivity(unchecked) var deliveryStorage: MessageDelivery.Storage = .init()
+  @safe @exclusivity(unchecked) var deliveryStorage: MailboxDelivery.Storage = .init()
   @safe @exclusivity(unchecked) var waiterStorage: WaitingSenders.Storage = .init()
   @safe @exclusivity(unchecked) var feederStorage: MailboxFeeders.Storage = .init()
   @safe @exclusivity(unchecked) var drainStorage: MailboxDrains.Storage = .init()

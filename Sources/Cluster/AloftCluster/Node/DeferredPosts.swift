@@ -185,14 +185,7 @@ extension ClusterNode {
   @inline(__always)
   private func deliver(_ post: Post, of peer: LinkPeer, on loop: EventLoop) -> Bool {
     let id: MailboxID = MailboxID(rawValue: post.mailbox)
-    let result: SendResult =
-      if let holder: MessageBlock = post.holder {
-        unsafe loop.router.deliver(
-          post.bytes, of: holder, tag: post.tag, to: id, priority: post.priority)
-      } else {
-        unsafe loop.router.deliver(
-          copying: post.bytes, tag: post.tag, to: id, priority: post.priority)
-      }
+    let result: SendResult = post.deliver(to: id, on: loop)
     if result == .accepted { return true }
     if result == .full || result == .busy { return false }
     if post.mailbox == 0 {
@@ -234,5 +227,15 @@ extension ClusterNode {
       loop.shutdown.noteCutOff(\.messages, waiting.totalCount)
     }
     deferredPosts = [:]
+  }
+}
+
+extension Post {
+  @inline(__always)
+  fileprivate func deliver(to id: MailboxID, on loop: EventLoop) -> SendResult {
+    guard let holder else {
+      return unsafe loop.router.deliver(copying: bytes, tag: tag, to: id, priority: priority)
+    }
+    return unsafe loop.router.deliver(bytes, of: holder, tag: tag, to: id, priority: priority)
   }
 }

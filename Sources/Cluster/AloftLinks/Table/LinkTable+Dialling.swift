@@ -108,9 +108,8 @@ extension LinkTable {
       refuse(address, .plaintext)
       return false
     }
-    guard let id = try? loop.connections.connect(to: address, handler: handler) else {
-      return false
-    }
+    guard let id = try? loop.connections.connect(to: address, handler: handler)
+    else { return false }
     let connection = LinkConnection(
       id, role: .dialler, channel: channel, address: address, dial: dial, lengthMax: lengthMax)
     connection.peer = peer
@@ -125,8 +124,7 @@ extension LinkTable {
 
   func admit(_ connection: LinkConnection) {
     connections[connection.id] = connection
-    let pointer = unsafe Unmanaged.passUnretained(connection).toOpaque()
-    loop.connections.setContext(connection.id, UInt(bitPattern: pointer))
+    loop.connections.setContext(connection.id, UInt(bitPattern: ObjectIdentifier(connection)))
     connection.timer = startTimer(after: UInt64(options.handshakeTimeout)) {
       guard connection.isPending else { return }
       connection.timer = nil

@@ -221,12 +221,8 @@ extension LinkTable {
       if connection.channel == .data { sendGoodbye(connection, reason) }
       if case .fault = reason { unsafe counts.pointee.faults += 1 }
       // A silent peer won't receive what is queued for it.
-      let isLost: Bool = reason == .silent || reason == .stalled
-      if isLost {
-        loop.connections.reset(connection.id)
-      } else {
-        loop.connections.close(connection.id)
-      }
+      let (isLost, id) = (reason == .silent || reason == .stalled, connection.id)
+      if isLost { loop.connections.reset(id) } else { loop.connections.close(id) }
       if connection.channel == .data {
         goDown(connection, reason)
       } else {

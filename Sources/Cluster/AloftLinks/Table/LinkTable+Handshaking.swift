@@ -5,10 +5,8 @@ import AloftQueue
 /// From a connection's first byte to its link.
 extension LinkTable {
   func connection(_ id: ConnectionID) -> LinkConnection? {
-    guard let pointer = unsafe UnsafeRawPointer(bitPattern: loop.connections.context(id)) else {
-      return nil
-    }
-    return unsafe Unmanaged<LinkConnection>.fromOpaque(pointer).takeUnretainedValue()
+    let pointer = unsafe UnsafeRawPointer(bitPattern: loop.connections.context(id))
+    return unsafe pointer.map { unsafe Unmanaged.fromOpaque($0).takeUnretainedValue() }
   }
 
   func opened(_ id: ConnectionID) {

@@ -193,3 +193,24 @@ struct ByteSlabs: ~Copyable {
     unsafe memory.deallocate()
   }
 }
+
+extension ByteSlabs {
+  /// Returns a block of `newBytes`, which is the old one if that has the right size, or nil for no
+  /// bytes. `front` bytes are kept, and `write` gets the addresses behind them in both blocks.
+  @inline(__always)
+  mutating func resize(
+    _ old: UnsafeMutableRawPointer?, from oldBytes: Int, to newBytes: Int, keeping front: Int,
+    write: (UnsafeRawPointer?, UnsafeMutableRawPointer) -> Void
+  ) -> UnsafeMutableRawPointer? {
+    if let old = unsafe old, newBytes > 0, Self.room(for: oldBytes) == Self.room(for: newBytes) {
+      unsafe write(old + front, old + front)
+      return unsafe old
+    }
+    defer { if let old = unsafe old { unsafe give(old, oldBytes) } }
+    guard newBytes > 0 else { return nil }
+    let new: UnsafeMutableRawPointer = unsafe take(newBytes)
+    if let old = unsafe old { unsafe new.copyMemory(from: old, byteCount: front) }
+    unsafe write(old?.advanced(by: front), new + front)
+    return unsafe new
+  }
+}

@@ -352,32 +352,17 @@ package final class SessionStore {
     unsafe rewriteState(number, length: patch.byteCount, patch.apply)
   }
 
-  /// Gives the state another length, in the same block if that is of the right size. `write` gets
-  /// the addresses of the old and the new state, and returns the number of bytes that it has moved.
+  /// `write` gets the old and the new state, and returns the number of bytes that it has moved.
   @inline(__always)
   private func rewriteState(
     _ number: UInt32, length: Int, _ write: (UnsafeRawPointer?, UnsafeMutableRawPointer) -> Int
   ) {
-    let nameBytes = Int(records[number].nameLength)
-    let (old, oldBytes) = unsafe (records[number].block, records[number].blockBytes)
-    let newBytes = nameBytes + length
-    addBytes(number, newBytes - oldBytes)
+    let (front, oldBytes) = (Int(records[number].nameLength), records[number].blockBytes)
+    addBytes(number, front + length - oldBytes)
     records[number].stateLength = UInt32(truncatingIfNeeded: length)
-    if let old = unsafe old, newBytes > 0,
-      ByteSlabs.room(for: oldBytes) == ByteSlabs.room(for: newBytes)
-    {
-      work.bytesMoved &+= unsafe write(old + nameBytes, old + nameBytes)
-      return
-    }
-    var block: UnsafeMutableRawPointer?
-    if newBytes > 0 {
-      let fresh = unsafe slabs.take(newBytes)
-      if let old = unsafe old { unsafe fresh.copyMemory(from: old, byteCount: nameBytes) }
-      work.bytesMoved &+= unsafe write(old?.advanced(by: nameBytes), fresh + nameBytes)
-      unsafe block = fresh
-    }
-    if let old = unsafe old { unsafe slabs.give(old, oldBytes) }
-    unsafe records[number].block = block
+    unsafe records[number].block = slabs.resize(
+      records[number].block, from: oldBytes, to: front + length, keeping: front
+    ) { work.bytesMoved &+= unsafe write($0, $1) }
   }
 
   @inline(__always)

@@ -80,7 +80,7 @@ struct MailboxDrains {
   private func fenceThreads(after visits: ForeignThread.Visits) {
     guard loop.threadLanes.tryCloseAll(), visits.haveEnded
     else { return loop.timers.startReserved { $0.drains.fenceThreads(after: visits) } }
-    let item: UInt = LoopJob.makeItem { [unowned loop] in loop.drains.fenceReturned() }
+    let item: UInt = JobBox.makeItem { [unowned loop] in loop.drains.fenceReturned() }
     loop.transport.sendShared(item)
     loop.noteWork()
   }

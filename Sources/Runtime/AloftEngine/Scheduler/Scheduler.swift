@@ -116,7 +116,7 @@ package struct Scheduler {
   private func run(_ item: UInt) {
     switch item & ItemTag.mask {
     case ItemTag.job, ItemTag.sureJob:
-      let job: LoopJob = .take(item)
+      let job: JobBox = .take(item)
       if job.followsMessages {
         noteStep()
         if exchange(&storage.hasArrivals, with: false) { loop.delivery.catchUp() }
@@ -247,7 +247,7 @@ package struct Scheduler {
   /// A slice is as long as the iteration has been so far, since each call may have left work.
   @inline(__always)
   func sliceLength(at now: UInt64) -> UInt64 {
-    min(max(TurnClock.turnMax, now &- loop.turnTime), Self.sliceMax)
+    min(max(TurnClock.turnMax, now.saturatingMinus(loop.turnTime)), Self.sliceMax)
   }
 
   /// Runs `body` in a slice of its own, and then continues with the present deadline.

@@ -15,7 +15,7 @@ final class ArrivalFence: @unchecked Sendable {
       fence.jobsLeft += 1
       sibling.executeSurely { loop.executeUnrefused { fence.jobArrived() } }
     }
-    loop.transport.sendShared(LoopJob.makeItem { fence.jobArrived() })
+    loop.transport.sendShared(JobBox.makeItem { fence.jobArrived() })
   }
 
   private func jobArrived() {

@@ -99,8 +99,8 @@ struct LateWork {
 
   private func serve(_ item: UInt) {
     switch item & ItemTag.mask {
-    case ItemTag.job: _ = LoopJob.take(item)
-    case ItemTag.sureJob: LoopJob.take(item).body()
+    case ItemTag.job: _ = JobBox.take(item)
+    case ItemTag.sureJob: JobBox.take(item).body()
     case ItemTag.executor, ItemTag.task: loop.scheduler.runTaskJob(item)
     case ItemTag.message: loop.deadLetters.add(MessageBlock(address: item & ~ItemTag.mask))
     case ItemTag.packet:

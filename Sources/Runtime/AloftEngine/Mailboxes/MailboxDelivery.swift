@@ -5,7 +5,7 @@ import Synchronization
 /// Puts arriving messages into one loop's mailboxes, and passes them to the handlers in round-robin
 /// order.
 @usableFromInline
-package struct MessageDelivery {
+package struct MailboxDelivery {
   struct Storage: ~Copyable {
     /// The slots of the mailboxes that have messages to handle, each at most once.
     fileprivate var ready: WordQueue = .init()
