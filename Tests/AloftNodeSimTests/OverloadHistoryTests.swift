@@ -91,6 +91,14 @@ struct OverloadHistoryTests {
     #expect(run["reads"] > 2_000 && run["convictions"] == 0, "\(run.output)")
   }
 
+  @Test("A prefix token gains no larger share by naming another principal for each session")
+  func prefixFairness() throws {
+    // Seed 6 has a dozen clients at three nodes, and seed 7 a crowd at one.
+    let run = try SimRun("--fairness --prefix-token --seeds 6...\(testSize(7, long: 27))")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["reads"] > 200 && run["convictions"] == 0, "\(run.output)")
+  }
+
   @Test(
     "An unfair queue is found within 200 seeds",
     arguments: [

@@ -27,6 +27,7 @@ struct OutcomeFormTests {
     (.unresolvable, 21, 1),
     (.outcomeForgotten, 21, 2),
     (.fenced, 18, 1),
+    (.notCovered, 6, 1),
   ]
 
   private static let results: [(result: SessionResult, number: UInt64)] = [

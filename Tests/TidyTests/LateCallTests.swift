@@ -12,7 +12,7 @@ struct LateCallTests {
     "aloft_queue_push", "aloft_queue_statistics_get", "aloft_runtime_attach", "aloft_set_allocator",
     "aloft_strerror", "aloft_version", "aloft_websocket_frame",
     "aloft_cursors_", "aloft_node_init_cluster", "aloft_node_recover", "aloft_node_restore",
-    "aloft_session_for_each_field",
+    "aloft_session_for_each_field", "aloft_client_prefix_token",
   ]
 
   static func uncalled(exports: String, program: String) -> [String] {

@@ -278,6 +278,10 @@ static void use_node(aloft_node *n) {
   REFUSED(aloft_entity_remove(n, "k", "e", failed, NULL));
   REFUSED(aloft_entity_remove_message(n, "k", "e", 1, failed, NULL));
   EXPECT(ALOFT_EWRONGTHREAD, aloft_node_sessions_as_owner(n, old.id, NULL, 0, &sessions));
+  OK(aloft_client_acting_as(old.sessions[CLIENT], "ann", &sessions));
+  REFUSED(aloft_session_touch(sessions, old.id, never, NULL));
+  OK(aloft_sessions_destroy(sessions));
+  EXPECT(ALOFT_EINVAL, aloft_client_acting_as(old.sessions[HOME], "ann", &sessions));
   OK(aloft_node_sessions(n, NULL, 0, &sessions));
   REFUSED(aloft_session_touch(sessions, old.id, never, NULL));
   OK(aloft_sessions_destroy(sessions));

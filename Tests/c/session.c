@@ -469,6 +469,43 @@ static void connect_at(aloft_runtime *runtime, const char *door, const char *pri
   OK(aloft_client_connect(runtime, &options, &c->sessions));
 }
 
+// A prefix token acts for each principal with the prefix, and for no other.
+static void test_prefix_token(aloft_runtime *runtime) {
+  aloft_client_options options;
+  aloft_sessions *all, *ann, *bob, *outside;
+  aloft_node_key one = key();
+  answer a;
+  const char *address = nodes[0].door;
+  char token[ALOFT_CLIENT_TOKEN_SIZE], id[ALOFT_SESSION_ID_SIZE];
+  EXPECT(ALOFT_EINVAL, aloft_client_prefix_token(&one, "login", 0, token, sizeof token));
+  EXPECT(ALOFT_EINVAL, aloft_client_prefix_token(&one, "", 0, token, sizeof token));
+  EXPECT(ALOFT_EMSGSIZE, aloft_client_prefix_token(&one, "login/", 0, token, 8));
+  OK(aloft_client_prefix_token(&one, "login/", 0, token, sizeof token));
+  memset(&options, 0, sizeof options);
+  options.struct_size = sizeof options;
+  options.addresses = &address;
+  options.addresses_count = 1;
+  options.token = token;
+  OK(aloft_client_connect(runtime, &options, &all));
+  EXPECT(ALOFT_EINVAL, aloft_client_acting_as(all, NULL, &ann));
+  EXPECT(ALOFT_EINVAL, aloft_client_acting_as(all, "", &ann));
+  OK(aloft_client_acting_as(all, "login/ann", &ann));
+  OK(aloft_client_acting_as(all, "login/bob", &bob));
+  OK(aloft_client_acting_as(all, "logins/ann", &outside));
+  OK(ASK(&a, aloft_session_create(ann, NULL, "x", 1, NULL, answered, &a)));
+  memcpy(id, a.id, sizeof id);
+  EXPECT(ALOFT_EACCES, ASK(&a, aloft_session_peek(bob, id, answered, &a)));
+  CHECK(a.number == 0);
+  EXPECT(ALOFT_EACCES, ASK(&a, aloft_session_peek(outside, id, answered, &a)));
+  CHECK(a.number == 1);
+  EXPECT(ALOFT_EACCES, ASK(&a, aloft_session_peek(all, id, answered, &a)));
+  OK(aloft_sessions_destroy(bob));
+  OK(aloft_sessions_destroy(outside));
+  OK(ASK(&a, aloft_session_close(ann, id, answered, &a)));
+  OK(aloft_sessions_destroy(ann));
+  OK(aloft_sessions_destroy(all));
+}
+
 // A connection ends with the token that it was made with, and the client is told why.
 static void test_token_ends(aloft_runtime *runtime) {
   client c;
@@ -806,6 +843,7 @@ int main(int count, char **arguments) {
   EXPECT(ALOFT_EINVAL, aloft_topic_delete(carol.sessions, "topics need a node", NULL, NULL));
   OK(aloft_sessions_destroy(carol.sessions));
   test_bad_token(runtime);
+  test_prefix_token(runtime);
   test_token_ends(runtime);
   test_shares(runtime);
   test_failover(alice.sessions, &alice);

@@ -168,6 +168,8 @@ SUMMARIES: dict[str, str] = {
     "aloft_node_sessions": "Opens a node's access to sessions",
     "aloft_node_sessions_on": "Opens it for another loop",
     "aloft_client_token": "Makes a client's token",
+    "aloft_client_prefix_token": "Makes a token for all principals with a prefix",
+    "aloft_client_acting_as": "Opens a client's access as one of those principals",
     "aloft_session_open": "Reads or creates a named session",
     "aloft_session_find": "The ID of a name",
     "aloft_session_peek": "Reads without counting as use",

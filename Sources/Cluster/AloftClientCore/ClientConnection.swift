@@ -227,7 +227,7 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
     self.binding = binding
     var frame = ByteWriter(.hello)
     frame.put(ClientFrameKind.magic)
-    frame.put(token.keyTag)
+    frame.put(token.sentTag)
     frame.put(token.expiry)
     frame.put(raw: nonce)
     frame.put(UInt8(token.principal.utf8.count))

@@ -50,7 +50,7 @@ package final class ClientRequest {
     kind == .query && body[SessionKeys.textLength] == ClientQuery.follow.rawValue
   }
 
-  func frame(now: UInt64) -> [UInt8] {
+  package func frame(now: UInt64) -> [UInt8] {
     let tellsSince = kind == .write && isRepeated
     let kind: ClientFrameKind = tellsSince ? .repeatedWrite : kind
     var frame = ByteWriter(kind, capacity: body.count + 16)
@@ -74,6 +74,35 @@ package final class ClientRequest {
   }
 }
 
+extension ClientRequest {
+  /// The body of a write to the session with this text; nil if it is too large for a frame.
+  package static func body(
+    _ text: [UInt8], _ operation: SessionOperation, key: UInt64, isCallersKey: Bool,
+    expected: UInt64?
+  ) -> [UInt8]? {
+    let mark: UInt64 = isCallersKey ? ClientWriteMark.callersKey : 0
+    let request = SessionRequest(
+      id: SessionID(high: mark, low: 0, slot: Slot(rawValue: 0)), principal: .anyone, key: key,
+      expected: expected, operation: operation)
+    // The rest of the frame has at most 64 bytes, and 256 for a principal's name.
+    return request.byteCount < 2 << 20 - 64 - 256 ? text + request.bytes : nil
+  }
+
+  /// The body of a query to the session with this text.
+  package static func body(
+    _ text: [UInt8], _ query: ClientQuery, _ word: UInt64 = 0, _ countMax: UInt32 = 0,
+    _ bytesMax: UInt32 = 0
+  ) -> [UInt8] {
+    ByteWriter.array(capacity: text.count + 17) { writer in
+      writer.put(raw: text)
+      writer.put(query.rawValue)
+      writer.put(word)
+      writer.put(countMax)
+      writer.put(bytesMax)
+    }
+  }
+}
+
 /// A session to which a client is attached, across connections.
 @safe
 package final class ClientSubscription {
@@ -83,6 +112,8 @@ package final class ClientSubscription {
   package static var passive: UInt8 { 1 }
 
   package let session: String
+  /// The name of the principal for which the client acts; nil for the token's own.
+  var principal: String?
   /// The next event to deliver; `noEvents` for none.
   package internal(set) var next: UInt64
   let told: (UInt64, [UInt8]) -> Void

@@ -19,13 +19,14 @@ extension SessionClientCore {
   ///   - ended: called when the session or the client ends.
   @discardableResult
   package func subscribe(
-    _ session: String, from: UInt64?, countsAsUse: Bool = true, milliseconds: UInt32,
-    _ answer: @escaping Viewed, told: @escaping (UInt64, [UInt8]) -> Void,
+    _ session: String, from: UInt64?, countsAsUse: Bool = true, as principal: String? = nil,
+    milliseconds: UInt32, _ answer: @escaping Viewed, told: @escaping (UInt64, [UInt8]) -> Void,
     ended: @escaping (SessionCode) -> Void
   ) -> ClientSubscription {
     let subscription = ClientSubscription(
       session, from: from ?? ClientSubscription.noEvents, told, ended)
     subscription.countsAsUse = countsAsUse
+    subscription.principal = principal
     attach(subscription, deadline(milliseconds), answer)
     return subscription
   }
@@ -71,13 +72,15 @@ extension SessionClientCore {
     let isFirst = subscription.number == 0
     subscriptions[subscription.number] = nil
     subscription.isAttached = true
-    subscription.number = unsafe ask(.subscribe, body, deadline: deadline, session: nil) {
-      [weak self] outcome, rest in
+    subscription.number = unsafe ask(
+      .subscribe, body, as: subscription.principal, deadline: deadline, session: nil
+    ) { [weak self] outcome, rest in
       guard let self else { return answer(outcome, nil) }
       attached(subscription, outcome, isFirst: isFirst)
       // The session's creation and the offer of last events aren't for the caller.
       let plain = SessionOutcome(outcome.code, version: outcome.version)
-      unsafe Self.view(outcome.code.isOfNode ? outcome : plain, rest) { outcome, view in
+      let hasReason: Bool = outcome.code.isOfNode || outcome.reason == .notCovered
+      unsafe Self.view(hasReason ? outcome : plain, rest) { outcome, view in
         if let view { self.begin(subscription, at: view.firstEvent, isFirst: isFirst) }
         answer(outcome, view)
       }
@@ -135,7 +138,8 @@ extension SessionClientCore {
     query(
       subscription.session, .follow, subscription.next,
       UInt32(truncatingIfNeeded: subscription.version),
-      UInt32(truncatingIfNeeded: subscription.version >> 32), milliseconds: Self.resumeMs
+      UInt32(truncatingIfNeeded: subscription.version >> 32), as: subscription.principal,
+      milliseconds: Self.resumeMs
     ) { [weak self] outcome, view in
       guard let self, !subscription.isOver else { return }
       if outcome.code.isInconclusive { return attachLater(subscription) }

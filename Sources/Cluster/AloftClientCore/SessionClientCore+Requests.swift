@@ -33,7 +33,7 @@ extension SessionClientCore {
   /// `isLocal`: in the memory of the node to which the client is connected.
   @usableFromInline
   package func newID(
-    name: [UInt8]? = nil, isLocal: Bool = false, milliseconds: UInt32,
+    name: [UInt8]? = nil, isLocal: Bool = false, as principal: String? = nil, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, String?) -> Void
   ) {
     let name = name ?? []
@@ -44,21 +44,23 @@ extension SessionClientCore {
     var body = [UInt8(min(name.count, 255))]
     body += name.prefix(255)
     body.append(isLocal ? 1 : 0)
-    newID(body, deadline(milliseconds)) { [weak self] outcome, id in
+    newID(body, as: principal, deadline(milliseconds)) { [weak self] outcome, id in
       if let id, !name.isEmpty { self?.connection?.namedIDs.remember(id, of: name) }
       answer(outcome, id)
     }
   }
 
   private func newID(
-    _ body: [UInt8], _ deadline: UInt64, _ answer: @escaping (SessionOutcome, String?) -> Void
+    _ body: [UInt8], as principal: String?, _ deadline: UInt64,
+    _ answer: @escaping (SessionOutcome, String?) -> Void
   ) {
-    unsafe ask(.newID, body, deadline: deadline, session: nil) { [weak self] outcome, rest in
+    unsafe ask(.newID, body, as: principal, deadline: deadline, session: nil) {
+      [weak self] outcome, rest in
       // The node may have no slots yet, but get some in a moment.
       if outcome.code == .notAccepting, let self, !isOver, loop.machine.now() < deadline {
         _ = loop.timers.start(afterMilliseconds: 10) { [weak self] in
           guard let self else { return answer(outcome, nil) }
-          newID(body, deadline, answer)
+          newID(body, as: principal, deadline, answer)
         }
         return
       }
@@ -69,20 +71,15 @@ extension SessionClientCore {
   /// A write; `key` belongs to it alone, so that it takes effect once.
   package func write(
     _ session: String, _ operation: SessionOperation, key: UInt64 = .random(in: 1...UInt64.max),
-    isCallersKey: Bool = false, expected: UInt64? = nil, milliseconds: UInt32,
-    _ answer: @escaping Wrote
+    isCallersKey: Bool = false, expected: UInt64? = nil, as principal: String? = nil,
+    milliseconds: UInt32, _ answer: @escaping Wrote
   ) {
     guard let text = Self.text(session) else { return answer(SessionOutcome(.unknown)) }
-    let nowhere = SessionID(high: isCallersKey ? ClientWriteMark.callersKey : 0, low: 0, place: 0)
-    guard let nowhere else { return answer(SessionOutcome(.malformed)) }
-    let request = SessionRequest(
-      id: nowhere, principal: .anyone, key: key, expected: expected, operation: operation)
-    let bytes = request.bytes
-    guard bytes.count < 2 << 20 - 64 else {
-      return answer(SessionOutcome(because: .tooLarge(limit: 1 << 20)))
-    }
+    let body: [UInt8]? = ClientRequest.body(
+      text, operation, key: key, isCallersKey: isCallersKey, expected: expected)
+    guard let body else { return answer(SessionOutcome(because: .tooLarge(limit: 1 << 20))) }
     unsafe ask(
-      .write, text + bytes, deadline: deadline(milliseconds), session: session
+      .write, body, as: principal, deadline: deadline(milliseconds), session: session
     ) { [weak self] outcome, _ in
       self?.saw(outcome)
       answer(outcome)
@@ -91,37 +88,42 @@ extension SessionClientCore {
 
   @usableFromInline
   package func read(
-    _ session: String, _ consistency: Consistency, milliseconds: UInt32,
-    _ answer: @escaping Viewed
+    _ session: String, _ consistency: Consistency, as principal: String? = nil,
+    milliseconds: UInt32, _ answer: @escaping Viewed
   ) {
     switch consistency {
     case .beforeCreating where turns[session] != nil: answer(SessionOutcome(.unknown), nil)
     case .linearizable, .beforeCreating:
-      query(session, .read, 0, milliseconds: milliseconds, answer)
+      query(session, .read, 0, as: principal, milliseconds: milliseconds, answer)
     case .confirmed:
-      ConfirmedRead(session, at: self, on: loop.machine, milliseconds: milliseconds) {
-        self.write(session, .barrier, key: 0, isCallersKey: false, milliseconds: $0, $1)
+      let access = ClientAccess(self, as: principal)
+      ConfirmedRead(session, at: access, on: loop.machine, milliseconds: milliseconds) {
+        self.write(session, .barrier, key: 0, as: principal, milliseconds: $0, $1)
       }.run(answer)
-    case .peek: query(session, .peek, 0, milliseconds: milliseconds, answer)
-    case .describe: query(session, .describe, 0, milliseconds: milliseconds, answer)
+    case .peek: query(session, .peek, 0, as: principal, milliseconds: milliseconds, answer)
+    case .describe: query(session, .describe, 0, as: principal, milliseconds: milliseconds, answer)
     case .atLeast(let token):
-      query(session, .readAtLeast, token, milliseconds: milliseconds, answer)
+      query(session, .readAtLeast, token, as: principal, milliseconds: milliseconds, answer)
     }
   }
 
   @usableFromInline
-  package func touch(_ session: String, milliseconds: UInt32, _ answer: @escaping Wrote) {
-    query(session, .touch, 0, milliseconds: milliseconds) { outcome, _ in answer(outcome) }
+  package func touch(
+    _ session: String, as principal: String? = nil, milliseconds: UInt32, _ answer: @escaping Wrote
+  ) {
+    query(session, .touch, 0, as: principal, milliseconds: milliseconds) { outcome, _ in
+      answer(outcome)
+    }
   }
 
   /// The unacknowledged events from that number on, as `SessionView.bytes`.
   @usableFromInline
   package func events(
-    _ session: String, from number: UInt64, max: UInt32, milliseconds: UInt32,
-    _ answer: @escaping (SessionOutcome, UInt64, [[UInt8]]) -> Void
+    _ session: String, from number: UInt64, max: UInt32, as principal: String? = nil,
+    milliseconds: UInt32, _ answer: @escaping (SessionOutcome, UInt64, [[UInt8]]) -> Void
   ) {
     query(
-      session, .events, number, max, 1 << 20, milliseconds: milliseconds
+      session, .events, number, max, 1 << 20, as: principal, milliseconds: milliseconds
     ) { outcome, view in
       guard let view else { return answer(outcome, 0, []) }
       answer(outcome, view.firstEvent, unsafe SessionWire.events(view.bytes))
@@ -130,18 +132,12 @@ extension SessionClientCore {
 
   func query(
     _ session: String, _ query: ClientQuery, _ word: UInt64, _ countMax: UInt32 = 0,
-    _ bytesMax: UInt32 = 0, milliseconds: UInt32, _ answer: @escaping Viewed
+    _ bytesMax: UInt32 = 0, as principal: String?, milliseconds: UInt32, _ answer: @escaping Viewed
   ) {
     guard let text = Self.text(session) else { return answer(SessionOutcome(.unknown), nil) }
-    let body = ByteWriter.array(capacity: text.count + 17) { writer in
-      writer.put(raw: text)
-      writer.put(query.rawValue)
-      writer.put(word)
-      writer.put(countMax)
-      writer.put(bytesMax)
-    }
+    let body: [UInt8] = ClientRequest.body(text, query, word, countMax, bytesMax)
     unsafe ask(
-      .query, body, deadline: deadline(milliseconds), session: nil
+      .query, body, as: principal, deadline: deadline(milliseconds), session: nil
     ) { [weak self] outcome, rest in
       self?.saw(outcome)
       unsafe Self.view(outcome, rest, answer)
@@ -169,14 +165,22 @@ extension SessionClientCore {
 
   @discardableResult
   func ask(
-    _ kind: ClientFrameKind, _ body: [UInt8], deadline: UInt64, session: String?,
-    _ answer: @escaping ClientRequest.Answer
+    _ kind: ClientFrameKind, _ body: [UInt8], as principal: String?, deadline: UInt64,
+    session: String?, _ answer: @escaping ClientRequest.Answer
   ) -> UInt32 {
     let none = unsafe UnsafeRawBufferPointer(start: nil, count: 0)
     let number = newNumber()
     if isOver {
       unsafe answer(SessionOutcome(.notAccepting), none)
       return number
+    }
+    var body: [UInt8] = body
+    if hasPrefix || principal != nil {
+      guard let suffix: [UInt8] = options.token.requestSuffix(for: principal) else {
+        unsafe answer(SessionOutcome(because: .notCovered), none)
+        return number
+      }
+      body += suffix
     }
     let now = loop.machine.now()
     let earlier: ClientTurns? = session.flatMap { turns[$0] }

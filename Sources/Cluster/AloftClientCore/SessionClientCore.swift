@@ -17,6 +17,8 @@ package final class SessionClientCore: @unchecked Sendable {
   // @unchecked: for closures that go to the loop; it is used there only.
   package let loop: EventLoop
   package let options: ClientOptions
+  /// Whether the token has a prefix, so that each request has to name its principal.
+  let hasPrefix: Bool
   package private(set) var state = ClientState.connecting
   package var onState: ((ClientState) -> Void)?
   /// For a ``Witness``: gets the members that each pong names.
@@ -72,6 +74,7 @@ package final class SessionClientCore: @unchecked Sendable {
     var options = options
     options.silenceMs = max(options.silenceMs, ClientOptions.silenceMsMin)
     self.options = options
+    hasPrefix = options.token.isPrefix
     self.loop = loop
     self.hosts = hosts
     readWindow = faults.contains(.windowShared) ? writeWindow : SendWindow()

@@ -18,25 +18,51 @@ extension Node {
   public func clientToken(
     for principal: String, validFor limit: Duration? = nil
   ) async throws -> String {
-    let key = await onLoop { $0.firstKey }
-    guard let key else { throw NodeFailure("the node has ended") }
-    return try Self.clientToken(for: principal, validFor: limit, key: key)
+    try await Self.clientToken(for: principal, validFor: limit, key: firstKey())
   }
 
   /// Makes a token with the cluster's key, without a node.
   public static func clientToken(
     for principal: String, validFor limit: Duration? = nil, key: [UInt8]
   ) throws -> String {
+    try token(for: principal, isPrefix: false, validFor: limit, key: key)
+  }
+
+  /// Makes a token for all principals whose names begin with a prefix, such as `login/`. A client
+  /// names one of them by `SessionClient.acting(as:)`. Otherwise it is like
+  /// ``clientToken(for:validFor:)``.
+  /// - Throws: ``NodeFailure`` unless the prefix has 1 to 255 bytes and ends in one of the
+  ///   separators `/`, `:`, `.`, `-` and `_`, or when the node has ended.
+  public func clientToken(
+    forPrefix prefix: String, validFor limit: Duration? = nil
+  ) async throws -> String {
+    try await Self.clientToken(forPrefix: prefix, validFor: limit, key: firstKey())
+  }
+
+  /// Makes a token for a prefix with the cluster's key, without a node.
+  public static func clientToken(
+    forPrefix prefix: String, validFor limit: Duration? = nil, key: [UInt8]
+  ) throws -> String {
+    try token(for: prefix, isPrefix: true, validFor: limit, key: key)
+  }
+
+  private func firstKey() async throws -> [UInt8] {
+    guard let key = await onLoop({ $0.firstKey }) else { throw NodeFailure("the node has ended") }
+    return key
+  }
+
+  private static func token(
+    for name: String, isPrefix: Bool, validFor limit: Duration?, key: [UInt8]
+  ) throws -> String {
     let expiry = limit.map { limit in
       let (seconds, rest) = limit.components
       return ClientToken.expiry(after: UInt64(max(0, seconds)) + (rest > 0 ? 1 : 0))
     }
-    guard let token = ClientToken(principal: principal, expiry: expiry ?? 0, key: key) else {
-      let length = principal.utf8.count
+    let token = ClientToken(principal: name, isPrefix: isPrefix, expiry: expiry ?? 0, key: key)
+    guard let token else {
       throw NodeFailure(
-        (1...255).contains(length)
-          ? "a cluster key must have 16 to 1024 bytes, not \(key.count)"
-          : "a principal's name must have 1 to 255 bytes, not \(length)")
+        ClientToken.problem(of: name, isPrefix: isPrefix)
+          ?? "a cluster key must have 16 to 1024 bytes, not \(key.count)")
     }
     return token.description
   }

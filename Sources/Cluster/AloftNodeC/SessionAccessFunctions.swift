@@ -66,7 +66,25 @@ public func aloft_client_connect(
       core.onState = { unsafe told?.report($0) }
       core.start()
     }
-    let way = SessionsHandle(.client(core), loop, milliseconds: given.milliseconds)
+    let way = SessionsHandle(.client(ClientAccess(core)), loop, milliseconds: given.milliseconds)
+    unsafe sessions.pointee = unsafe way.handOut()
+  }
+}
+
+@c @implementation
+public func aloft_client_acting_as(
+  _ client: OpaquePointer!, _ principal: UnsafePointer<CChar>!,
+  _ sessions: UnsafeMutablePointer<OpaquePointer?>!
+) -> Int32 {
+  unsafe SessionsHandle.with(client) { handle in
+    guard let sessions = unsafe sessions else { throw AloftError.null("sessions") }
+    guard unsafe principal != nil else { throw AloftError.null("principal") }
+    guard case .client(let origin) = handle.way else {
+      throw AloftError(ALOFT_EINVAL, "that is no client: a node's program uses aloft_node_sessions")
+    }
+    let name = String(decoding: unsafe try principalName(principal), as: UTF8.self)
+    let way = SessionsHandle(
+      .client(ClientAccess(origin.core, as: name)), handle.loop, milliseconds: handle.milliseconds)
     unsafe sessions.pointee = unsafe way.handOut()
   }
 }
@@ -157,13 +175,30 @@ public func aloft_client_token(
   _ key: UnsafePointer<aloft_node_key>!, _ principal: UnsafePointer<CChar>!, _ valid_s: UInt64,
   _ text: UnsafeMutablePointer<CChar>!, _ size: Int
 ) -> Int32 {
+  unsafe makeToken(key, principal, isPrefix: false, valid_s, text, size)
+}
+
+@c @implementation
+public func aloft_client_prefix_token(
+  _ key: UnsafePointer<aloft_node_key>!, _ prefix: UnsafePointer<CChar>!, _ valid_s: UInt64,
+  _ text: UnsafeMutablePointer<CChar>!, _ size: Int
+) -> Int32 {
+  unsafe makeToken(key, prefix, isPrefix: true, valid_s, text, size)
+}
+
+private func makeToken(
+  _ key: UnsafePointer<aloft_node_key>!, _ principal: UnsafePointer<CChar>?, isPrefix: Bool,
+  _ valid_s: UInt64, _ text: UnsafeMutablePointer<CChar>!, _ size: Int
+) -> Int32 {
   completing {
     guard unsafe key != nil else { throw AloftError.null("key") }
     let keys = unsafe try readKeys(key, 1)
-    let name = unsafe try AloftC.text(principal, "principal") ?? ""
+    let name = unsafe try AloftC.text(principal, isPrefix ? "prefix" : "principal") ?? ""
     let expiry = valid_s == 0 ? 0 : ClientToken.expiry(after: valid_s)
-    guard let token = ClientToken(principal: name, expiry: expiry, key: keys[0]) else {
-      throw AloftError(ALOFT_EINVAL, "a principal's name must have 1 to 255 bytes")
+    let token = ClientToken(principal: name, isPrefix: isPrefix, expiry: expiry, key: keys[0])
+    guard let token else {
+      throw AloftError(
+        ALOFT_EINVAL, ClientToken.problem(of: name, isPrefix: isPrefix) ?? "the key is too short")
     }
     unsafe try copy(token.description, to: text, size)
   }

@@ -13,7 +13,8 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
   // @unchecked: what may change is touched on the loop alone.
   enum Way {
     case node(ClusterHandle, principal: [UInt8])
-    case client(SessionClientCore)
+    /// The handle without a principal's name owns the connection.
+    case client(ClientAccess)
   }
 
   let loop: EventLoop
@@ -56,7 +57,7 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
     if isOver { return nil }
     if let found { return found }
     switch way {
-    case .client(let core): found = core
+    case .client(let client): found = client
     case .node(_, let principal): found = access(as: principal)
     }
     return found
@@ -147,7 +148,7 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
   func end() {
     if isOver { return }
     if let access { detachAll(from: access) }
-    if case .client(let core) = way { core.close() }
+    if case .client(let client) = way, client.principal == nil { client.core.close() }
     isOver = true
     found = nil
     let left = waiting.values

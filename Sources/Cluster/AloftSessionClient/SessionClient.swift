@@ -37,8 +37,11 @@ public final class SessionClient: Sendable {
   /// The event loop of its connection.
   public let eventLoop: Aloft.EventLoop
   let options: SessionClientOptions
-  let updates = UpdateTurns()
+  let updates: UpdateTurns
   private let core: Core
+  /// For a result of ``acting(as:)``: the principal's name, and the client that has the connection.
+  let principal: String?
+  private let origin: SessionClient?
   /// Nil once the state can't change any more.
   private let watchers = Mutex<[Int: AsyncStream<State>.Continuation]?>([:])
   private let watchersMade = Atomic<Int>(0)
@@ -83,12 +86,32 @@ public final class SessionClient: Sendable {
   private init(_ options: SessionClientOptions, _ loop: Aloft.EventLoop) throws {
     self.options = options
     eventLoop = loop
+    (updates, principal, origin) = (UpdateTurns(), nil, nil)
     let inner = try options.inner()
     do throws(ClientError) {
       core = Core(value: try SessionClientCore(inner, on: loop.engineLoop))
     } catch {
       throw SessionFailure(.invalid, error.description)
     }
+  }
+
+  private init(_ origin: SessionClient, as principal: String) {
+    (options, eventLoop) = (origin.options, origin.eventLoop)
+    (updates, core) = (origin.updates, origin.core)
+    self.principal = principal
+    self.origin = origin
+  }
+
+  /// A client that acts for one of the principals that the token's prefix covers. It shares this
+  /// client's connection and sends nothing by itself, so a service can make one for each request.
+  ///
+  /// ```swift
+  /// let login = try await client.acting(as: "login/" + user).find(id)
+  /// ```
+  /// The node checks the name with each request, which throws `denied` unless the token covers it.
+  /// Closing the result has no effect: close the client that `connect` has returned.
+  public func acting(as principal: String) -> SessionClient {
+    SessionClient(origin ?? self, as: principal)
   }
 
   private func start(within limit: Duration) async throws {
@@ -120,12 +143,14 @@ public final class SessionClient: Sendable {
   }
 
   deinit {
+    guard origin == nil else { return }
     let core = core
     core.value.loop.executeUnrefused { core.value.close() }
   }
 
   /// Ends the client. Waiting requests throw. The sessions aren't changed. Idempotent.
   public func close() async {
+    guard origin == nil else { return }
     await onLoop(ended: ()) { core, promise in
       core.close()
       promise.complete(())
@@ -154,6 +179,7 @@ public final class SessionClient: Sendable {
   /// Each change of ``state`` from now on. The last hundred or so that weren't consumed are kept.
   /// The stream ends when the client is closed or has failed, and at once if that was before.
   public func states() -> AsyncStream<State> {
+    if let origin { return origin.states() }
     let number = watchersMade.add(1, ordering: .relaxed).newValue
     return AsyncStream(bufferingPolicy: .bufferingNewest(128)) { continuation in
       continuation.onTermination = { [weak self] _ in
@@ -252,7 +278,7 @@ public final class SessionClient: Sendable {
 
   var route: ClientRoute { ClientRoute(client: self) }
   fileprivate var loop: AloftEngine.EventLoop { core.value.loop }
-  fileprivate var access: SessionClientCore { core.value }
+  fileprivate var access: ClientAccess { ClientAccess(core.value, as: principal) }
 
   private func onLoop<Value: Sendable>(
     ended: @autoclosure @escaping () -> Value,
@@ -268,8 +294,12 @@ public final class SessionClient: Sendable {
 struct ClientRoute: SessionRoute {
   let client: SessionClient
   func execute(_ body: sending @escaping () -> Void) { client.loop.executeUnrefused(body) }
-  var access: SessionClientCore? { client.access }
-  func enterUpdate(of id: String) -> UpdateTurn { client.updates.enter(.named(Array(id.utf8))) }
+  var access: ClientAccess? { client.access }
+  func enterUpdate(of id: String) -> UpdateTurn {
+    // An update passes its state on to the next one, which must not be another principal's.
+    let suffix: [UInt8] = client.principal.map { [0xFF] + $0.utf8 } ?? []
+    return client.updates.enter(.named(id.utf8 + suffix))
+  }
 }
 
 extension SessionClient.State {

@@ -29,6 +29,8 @@ package struct NodeSimOptions: Sendable {
   package var sessionMemoryMax: Int = 64 << 20
   /// Each node's limit for the wait of writes.
   package var writeWaitMaxMs: Int?
+  /// The clients of an overload have a prefix token, and another principal for each session.
+  package var hasPrefixToken: Bool = false
   /// An owner has one write in flight, so that all others queue.
   package var hasLongQueues: Bool = false
   /// The last node starts with a weight of 0.

@@ -86,6 +86,9 @@ struct AloftSimCommand: ParsableCommand {
   @Flag(help: "Simulate an overload by one principal, beside its reads and another's writes.")
   var fairness: Bool = false
 
+  @Flag(help: "Give an overload's clients a prefix token, and a principal for each session.")
+  var prefixToken: Bool = false
+
   @Option(help: "Simulate whole nodes under this load, which makes queues.")
   var queueStory: QueueStory?
 

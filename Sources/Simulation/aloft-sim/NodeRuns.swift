@@ -54,6 +54,7 @@ extension AloftSimCommand {
     (options.holders, options.hasMoves) = (Int(holders), moves)
     (options.hasKeyedWrites, options.hasTornMarks) = (keys, tornMarks)
     (options.writeWaitMaxMs, options.hasLongQueues) = (writeWaitMax, longQueues)
+    options.hasPrefixToken = prefixToken
     options.hasFrontNode = options.nodes > 2 && seed % (moves ? 2 : 5) == 0
     (options.delay, options.hasHardships) = (checked.delay, hardships)
     (options.faults, options.isTraced) = (checked.faults, checked.isTraced)

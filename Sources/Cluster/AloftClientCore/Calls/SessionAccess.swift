@@ -45,34 +45,3 @@ package protocol SessionAccess<ID> {
   ) -> AnyObject?
   func detach(_ attachment: AnyObject)
 }
-
-// MARK: A client
-
-extension SessionClientCore: SessionAccess {
-  @usableFromInline
-  package func write(
-    _ session: String, _ operation: SessionOperation, expected: UInt64?, key: UInt64,
-    milliseconds: UInt32,
-    _ answer: @escaping Wrote
-  ) {
-    write(
-      session, operation, key: key != 0 ? key : .random(in: 1...UInt64.max), isCallersKey: key != 0,
-      expected: expected, milliseconds: milliseconds, answer)
-  }
-
-  @usableFromInline
-  package func attach(
-    _ session: String, from: UInt64?, countsAsUse: Bool, milliseconds: UInt32,
-    _ answer: @escaping Viewed, told: @escaping (UInt64, [UInt8]) -> Void,
-    ended: @escaping (SessionCode) -> Void
-  ) -> AnyObject? {
-    subscribe(
-      session, from: from, countsAsUse: countsAsUse, milliseconds: milliseconds, answer, told: told,
-      ended: ended)
-  }
-
-  @usableFromInline
-  package func detach(_ attachment: AnyObject) {
-    if let subscription = attachment as? ClientSubscription { unsubscribe(subscription) }
-  }
-}

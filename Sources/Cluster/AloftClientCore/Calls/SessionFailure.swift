@@ -46,7 +46,7 @@ public struct SessionFailure: Error, Hashable, Sendable, CustomStringConvertible
   package init?(_ outcome: SessionOutcome) {
     guard let sentence = outcome.sentence(durable: "`durable`"), let code = Code(outcome.code)
     else { return nil }
-    self.code = code
+    self.code = outcome.reason == .notCovered ? .denied : code
     number = outcome.rawNumber
     version = outcome.version
     description = sentence

@@ -8,13 +8,13 @@ extension SessionClientCore {
 
   @usableFromInline
   package func page(
-    after last: String?, milliseconds: UInt32,
+    after last: String?, as principal: String? = nil, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, [String]) -> Void
   ) {
     var body = ByteWriter()
     body.put(UInt16(Self.pageMax))
     body.put(raw: Array((last ?? "").utf8))
-    unsafe ask(.list, body.take(), deadline: deadline(milliseconds), session: nil) {
+    unsafe ask(.list, body.take(), as: principal, deadline: deadline(milliseconds), session: nil) {
       outcome, rest in
       unsafe Self.view(outcome, rest) { outcome, view in
         guard let view else { return answer(outcome.isDone ? .init(.uncertain) : outcome, []) }

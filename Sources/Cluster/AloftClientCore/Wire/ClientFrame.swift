@@ -75,7 +75,7 @@ package enum ClientWriteMark {
 }
 
 /// Why a node refuses or closes a client's connection.
-package enum ClientRefusal: UInt8, Hashable, Sendable, CaseIterable {
+package enum ClientRefusal: UInt8, Error, Hashable, Sendable, CaseIterable {
   /// Bytes that aren't a valid message.
   case malformed = 1
   /// A token that this cluster didn't make, or one of another principal.

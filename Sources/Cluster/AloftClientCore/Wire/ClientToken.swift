@@ -7,29 +7,48 @@ import COpenSSL
 /// cluster's key. The secret itself is never sent over a connection: both sides prove that they
 /// have it.
 package struct ClientToken: Hashable, Sendable, CustomStringConvertible {
-  /// 1 to 255 bytes.
+  /// The principal's name, or the prefix of the principals' names: 1 to 255 bytes.
   package let principal: String
+  package let isPrefix: Bool
   /// Seconds since 1970; 0 for never.
   package let expiry: UInt64
   /// The tag of the cluster's key with which it was made.
   let keyTag: UInt32
-  let secret: [UInt8]
+  package let secret: [UInt8]
 
   package static let principalMax = 255
   static let secretBytes = 32
   package static let nonceBytes = 16
   private static let head = "aloft1"
+  private static let prefixHead: String = "aloftp1"
+  private static let separators: [UInt8] = Array("/:.-_".utf8)
 
   /// Nil for a principal without bytes or with too many, or a key that is too short.
-  package init?(principal: String, expiry: UInt64, key: [UInt8]) {
-    guard (1...Self.principalMax).contains(principal.utf8.count),
-      key.count >= ClusterKeys.bytesMin
+  package init?(principal: String, isPrefix: Bool = false, expiry: UInt64, key: [UInt8]) {
+    guard Self.problem(of: principal, isPrefix: isPrefix) == nil, key.count >= ClusterKeys.bytesMin
     else { return nil }
     self.principal = principal
+    self.isPrefix = isPrefix
     self.expiry = expiry
     keyTag = Self.tag(of: key)
-    secret = Self.secret(principal, expiry, key)
+    secret = Self.secret(principal, isPrefix: isPrefix, expiry, key)
   }
+
+  /// Why no token can have this name or prefix; nil if one can.
+  package static func problem(of principal: String, isPrefix: Bool) -> String? {
+    let length: Int = principal.utf8.count
+    guard (1...principalMax).contains(length) else {
+      return "\(isPrefix ? "a prefix" : "a principal's name") must have 1 to 255 bytes, "
+        + "not \(length)"
+    }
+    guard isPrefix, principal.utf8.last.map(separators.contains) != true else { return nil }
+    return "a prefix must end in one of the separators / : . - _, as `user-1/` does, so that it "
+      + "doesn't cover `user-10`"
+  }
+
+  /// The tag that a client sends. A prefix inverts it, so that a node which knows no prefixes
+  /// finds no such key, and rejects the token.
+  package var sentTag: UInt32 { isPrefix ? ~keyTag : keyTag }
 
   package static func tag(of key: [UInt8]) -> UInt32 {
     ClusterKeys.code(key, Array("aloft client key".utf8)).prefix(4).reduce(0) {
@@ -37,8 +56,10 @@ package struct ClientToken: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  package static func secret(_ principal: String, _ expiry: UInt64, _ key: [UInt8]) -> [UInt8] {
-    var text = Array("aloft client token".utf8)
+  package static func secret(
+    _ principal: String, isPrefix: Bool, _ expiry: UInt64, _ key: [UInt8]
+  ) -> [UInt8] {
+    var text = Array((isPrefix ? "aloft prefix token" : "aloft client token").utf8)
     for shift in stride(from: 0, to: 64, by: 8) {
       text.append(UInt8(truncatingIfNeeded: expiry >> UInt64(shift)))
     }
@@ -49,8 +70,8 @@ package struct ClientToken: Hashable, Sendable, CustomStringConvertible {
 
   package var description: String {
     [
-      Self.head, keyTag.hexadecimal, expiry.hexadecimal, secret.hexadecimal,
-      principal.utf8.hexadecimal,
+      isPrefix ? Self.prefixHead : Self.head, keyTag.hexadecimal, expiry.hexadecimal,
+      secret.hexadecimal, principal.utf8.hexadecimal,
     ].joined(separator: "-")
   }
 
@@ -59,7 +80,7 @@ package struct ClientToken: Hashable, Sendable, CustomStringConvertible {
   package init?(text: String) {
     let written = Written.bare(text).lowercased()
     let parts = written.split(separator: "-", omittingEmptySubsequences: false)
-    guard parts.count == 5, parts[0] == Self.head,
+    guard parts.count == 5, parts[0] == Self.head || parts[0] == Self.prefixHead,
       let tag = Self.bytes(parts[1]), tag.count == 4,
       let expiry = Self.bytes(parts[2]), expiry.count == 8,
       let secret = Self.bytes(parts[3]), secret.count == Self.secretBytes,
@@ -67,6 +88,7 @@ package struct ClientToken: Hashable, Sendable, CustomStringConvertible {
       let principal = String(validating: name, as: UTF8.self)
     else { return nil }
     self.principal = principal
+    isPrefix = parts[0] == Self.prefixHead
     self.expiry = expiry.reduce(0) { $0 << 8 | UInt64($1) }
     keyTag = tag.reduce(0) { $0 << 8 | UInt32($1) }
     self.secret = secret

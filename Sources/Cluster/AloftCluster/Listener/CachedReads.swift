@@ -42,12 +42,16 @@ package struct FrameFilter {
 
 extension SessionRelay {
   /// The answer to a client's frame, if that is a linearizable read and the cache has the session.
-  func answer(_ frame: UnsafeRawBufferPointer, of principal: Principal) -> [UInt8]? {
+  func answer(_ frame: UnsafeRawBufferPointer, of grant: ClientGrant) -> [UInt8]? {
+    var frame: UnsafeRawBufferPointer = unsafe frame
+    guard unsafe frame.first == ClientFrameKind.query.rawValue, let keys,
+      let principal: Principal = unsafe grant.takePrincipal(from: &frame, keys)
+    else { return nil }
     var reader = unsafe ByteReader(frame)
-    guard (try? reader.byte()) == ClientFrameKind.query.rawValue, let number = try? reader.word(),
+    guard (try? reader.byte()) != nil, let number = try? reader.word(),
       (try? reader.word()) != nil, let text = try? unsafe reader.raw(SessionKeys.textLength),
       (try? reader.byte()) == ClientQuery.read.rawValue, reader.remaining == 16,
-      let id = unsafe keys?.id(characters: text)
+      let id = unsafe keys.id(characters: text)
     else { return nil }
     var answer: [UInt8]?
     _ = readNow(id, principal, .linearizable) { view in

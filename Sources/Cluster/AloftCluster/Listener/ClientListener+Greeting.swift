@@ -7,14 +7,14 @@ import AloftSession
 
 /// What a client has sent about itself, until it has proved it.
 struct ClientGreeting {
-  var principal: [UInt8]
+  var grant: ClientGrant
   /// The tag of the key with which its token was made, and the token's expiry: seconds since 1970,
   /// or 0.
   var keyTag: UInt32
   var expiry: UInt64
   var secret: [UInt8]
-  var client: [UInt8]
-  var node: [UInt8]
+  var client: [UInt8] = []
+  var node: [UInt8] = []
 }
 
 /// The client names its principal. The node proves that it can make such tokens, and the client
@@ -41,16 +41,15 @@ extension ClientListener {
       let name = try? reader.array(Int(length)),
       reader.remaining == 0, let principal = String(validating: name, as: UTF8.self)
     else { return .malformed }
-    guard isAccepting, let sessions, let keys = sessions.keys else { return .notReady }
-    // Before its admission, a node with a store knows no index above the sessions' last writes.
-    if node?.core.isNewcomer == true { return .notReady }
-    guard let key = key(tag: tag) else { return .badToken }
-    guard expiry == 0 || expiry > ClientToken.wallNow() else { return .expired }
+    var greeting: ClientGreeting
+    do throws(ClientRefusal) {
+      greeting = try claim(of: principal, sentTag: tag, expiry: expiry)
+    } catch {
+      return error
+    }
     // There is no room for a connection of that principal, so no proof is needed.
-    guard hasRoom(for: keys.principal(named: name)) else { return .tooMany }
-    let greeting = ClientGreeting(
-      principal: name, keyTag: tag, expiry: expiry,
-      secret: ClientToken.secret(principal, expiry, key), client: nonce, node: ClientToken.nonce())
+    guard hasRoom(for: greeting.grant.share) else { return .tooMany }
+    (greeting.client, greeting.node) = (nonce, ClientToken.nonce())
     connection.greeting = greeting
     var frame = ByteWriter(.challenge)
     frame.put(raw: greeting.node)
@@ -59,6 +58,24 @@ extension ClientListener {
         of: .node, greeting.secret, binding: binding, client: nonce, node: greeting.node))
     connection.channel.send(frame.finish())
     return nil
+  }
+
+  /// What a token with these fields grants, and the secret that its holder has to prove.
+  func claim(
+    of name: String, sentTag: UInt32, expiry: UInt64
+  ) throws(ClientRefusal) -> ClientGreeting {
+    guard isAccepting, let sessions, let keys = sessions.keys else { throw .notReady }
+    // Before its admission, a node with a store knows no index above the sessions' last writes.
+    if node?.core.isNewcomer == true { throw .notReady }
+    let isPrefix: Bool = key(tag: sentTag) == nil
+    let tag: UInt32 = isPrefix ? ~sentTag : sentTag
+    guard let key = key(tag: tag), ClientToken.problem(of: name, isPrefix: isPrefix) == nil else {
+      throw .badToken
+    }
+    guard expiry == 0 || expiry > ClientToken.wallNow() else { throw .expired }
+    return ClientGreeting(
+      grant: ClientGrant(name, isPrefix: isPrefix, keys), keyTag: tag, expiry: expiry,
+      secret: ClientToken.secret(name, isPrefix: isPrefix, expiry, key))
   }
 
   private func proof(
@@ -71,9 +88,8 @@ extension ClientListener {
       of: .client, greeting.secret, binding: binding, client: greeting.client,
       node: greeting.node)
     guard ClientToken.isEqual(shown, expected) else { return .badToken }
-    guard let keys = sessions?.keys else { return .notReady }
-    connection.principal = keys.principal(named: greeting.principal)
-    guard enterShare(connection) else { return .tooMany }
+    guard sessions != nil else { return .notReady }
+    guard enterShare(connection, greeting.grant) else { return .tooMany }
     if let timer = connection.timer { loop.timers.cancel(timer) }
     connection.timer = nil
     connection.isUp = true
@@ -90,7 +106,7 @@ extension ClientListener {
       frame.put(UInt32(clamping: waitMaxNs / 1_000_000))
     }
     connection.channel.send(frame.finish())
-    if case .sibling(let channel) = connection.channel { channel.admit(as: connection.principal) }
+    if case .sibling(let channel) = connection.channel { channel.admit(greeting.grant) }
     watchExpiry(connection, greeting.expiry)
     return nil
   }

@@ -18,7 +18,7 @@ extension ClientListener {
     }
     begin(call)
     sessions.census.list(
-      call.connection.principal, after: after, max: Int(max), deadline: call.deadline
+      call.principal, after: after, max: Int(max), deadline: call.deadline
     ) { [weak self] outcome, ids in
       let texts: [UInt8] = ids.flatMap { keys.text($0).utf8 }
       unsafe texts.withUnsafeBytes { bytes in

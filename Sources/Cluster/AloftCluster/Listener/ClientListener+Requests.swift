@@ -33,10 +33,17 @@ extension ClientListener {
     }
     guard let limit: UInt32 = try? reader.number() else { return .malformed }
     guard let sessions, let keys = sessions.keys else { return .notReady }
-    let call = ClientCall(
+    var call = ClientCall(
       connection, number, in: arrival.queue, limitMs: limit,
       from: arrival.wait?.time ?? loop.machine.now(), bytes: bytes,
       isQuestion: kind == .query || kind == .list)
+    var rest: UnsafeRawBufferPointer = unsafe reader.rest()
+    guard let principal = unsafe connection.grant?.takePrincipal(from: &rest, keys) else {
+      answer(call, SessionOutcome(because: .notCovered))
+      return nil
+    }
+    call.principal = principal
+    reader = unsafe ByteReader(rest)
     if kind == .list { return list(call, sessions, keys, &reader) }
     if kind == .newID { return newID(call, sessions, keys, &reader) }
     guard let text = try? unsafe reader.raw(SessionKeys.textLength) else { return .malformed }
@@ -99,7 +106,7 @@ extension ClientListener {
     arrival.queue?.limit.mark(&age, deadline: call.deadline, now: readAt)
     // The client's principal was authenticated; the one in the request is ignored.
     request.id = id
-    request.principal = call.connection.principal
+    request.principal = call.principal
     begin(call)
     // A write that had to wait may have been done elsewhere meanwhile, if its client has changed to
     // another node. Any other wasn't sent before the client's welcome.
@@ -109,7 +116,7 @@ extension ClientListener {
     sessions.requests.write(
       request, deadline: call.deadline, age: age,
       repeatedSince: repeated ?? max(ticks.earlier.index, call.connection.welcomeIndex),
-      doubtedFrom: since == nil ? changedFrom : nil
+      doubtedFrom: since == nil ? changedFrom : nil, share: call.connection.grant?.share
     ) { [weak self] outcome in
       self?.end(call, outcome, nil)
     }
@@ -123,7 +130,7 @@ extension ClientListener {
       let countMax: UInt32 = try? reader.number(), let bytesMax: UInt32 = try? reader.number(),
       reader.remaining == 0
     else { return .malformed }
-    let principal = call.connection.principal
+    let principal = call.principal
     let bytesAllowed = UInt32(options.frameMax / 2)
     let query: SessionQuery
     switch ClientQuery(rawValue: kind) {
@@ -167,7 +174,7 @@ extension ClientListener {
         call, SessionOutcome(because: .attachmentsFull(limit: UInt64(options.subscriptionsMax))))
       return nil
     }
-    let key = Attachment.Key(id: id, principal: connection.principal, isPassive: isPassive)
+    let key = Attachment.Key(id: id, principal: call.principal, isPassive: isPassive)
     let sink = ConnectionSink(call, at: self)
     let follower = OutboxFollower(key, from: from, to: sink)
     connection.subscriptions[call.number] = follower
@@ -223,6 +230,8 @@ struct ClientCall {
   let bytes: Int
   /// Its answer may be large.
   let isQuestion: Bool
+  /// For whom the client acts. It is set once the token is known to cover that principal.
+  var principal: Principal = .anyone
 
   init(
     _ connection: ListenerConnection, _ number: UInt32, in queue: PrincipalQueue?, limitMs: UInt32,

@@ -24,15 +24,16 @@ extension ClientListener {
   }
 
   /// Adds an authenticated connection; returns false when its principal has its share.
-  func enterShare(_ connection: ListenerConnection) -> Bool {
+  func enterShare(_ connection: ListenerConnection, _ grant: ClientGrant) -> Bool {
     let waitMaxNs: UInt64? = sessions?.owner.limits.writeWaitMaxNs
-    let share = shares[connection.principal] ?? PrincipalShare(writeWaitMaxNs: waitMaxNs)
+    let share = shares[grant.share] ?? PrincipalShare(writeWaitMaxNs: waitMaxNs)
     guard share.connections < options.perPrincipalMax else { return false }
     if isFull {
       guard let other = largest(above: share.connections + 1) else { return false }
       refuse(other, .tooMany)
     }
-    shares[connection.principal] = share
+    shares[grant.share] = share
+    connection.grant = grant
     share.connections += 1
     connection.share = share
     connection.place = members.count
@@ -56,10 +57,10 @@ extension ClientListener {
       last.place = connection.place
     }
     held[connection.channel.id] = nil
-    guard let share = connection.share else { return }
+    guard let share = connection.share, let grant = connection.grant else { return }
     while !connection.parked.writes.isEmpty { unpark(connection) }
     share.connections -= 1
-    if share.connections == 0 { shares[connection.principal] = nil }
+    if share.connections == 0 { shares[grant.share] = nil }
   }
 
   // MARK: Requests

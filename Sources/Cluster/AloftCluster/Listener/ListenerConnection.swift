@@ -24,7 +24,8 @@ final class ListenerConnection: Turn {
   var timer: TimerID?
   var isUp = false
   var isOver = false
-  var principal = Principal.anyone
+  /// Nil until the client is authenticated.
+  var grant: ClientGrant?
   /// The share of its principal, with the principal's other connections.
   var share: PrincipalShare?
   /// Its place in `ClientListener.members`.

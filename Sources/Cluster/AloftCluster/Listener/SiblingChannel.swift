@@ -1,5 +1,5 @@
+import AloftClientCore
 import AloftEngine
-import AloftSession
 
 /// The home loop's side of a client's connection that another loop serves.
 ///
@@ -65,7 +65,7 @@ final class SiblingChannel {
     processed = 0
   }
 
-  func admit(as principal: Principal) { sibling.admit(id, as: principal) }
+  func admit(_ grant: ClientGrant) { sibling.admit(id, grant) }
 
   func setPaused(_ isPaused: Bool) { sibling.setPaused(id, isPaused) }
 

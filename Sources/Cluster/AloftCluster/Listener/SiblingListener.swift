@@ -35,7 +35,7 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
   private final class Connection {
     let channel: ClientChannel
     /// Nil until the home loop has authenticated the client.
-    var principal: Principal?
+    var grant: ClientGrant?
     var frames = FrameFilter()
     var unprocessed = 0
     /// The home loop wants no more for now.
@@ -79,8 +79,8 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
     }
   }
 
-  func admit(_ id: ConnectionID, as principal: Principal) {
-    onConnection(id) { $0.principal = principal }
+  func admit(_ id: ConnectionID, _ grant: ClientGrant) {
+    onConnection(id) { $0.grant = grant }
   }
 
   func send(_ frame: [UInt8], to id: ConnectionID) {
@@ -174,13 +174,13 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
     var answers: [UInt8] = []
     // The home loop holds up a client that doesn't read its answers.
     let hasRoom: Bool = connection.channel.hasQueuedLess(than: Self.answerBytesMax)
-    let principal: Principal? = hasRoom && !connection.isPaused ? connection.principal : nil
+    let grant: ClientGrant? = hasRoom && !connection.isPaused ? connection.grant : nil
     let problem = unsafe connection.channel.received(bytes) {
       binding = $0
     } _: {
       unsafe connection.frames.filter($0, into: &plain) { frame in
-        guard answers.count < Self.answerBytesMax, let principal,
-          let answer: [UInt8] = unsafe relay.answer(frame, of: principal)
+        guard answers.count < Self.answerBytesMax, let grant,
+          let answer: [UInt8] = unsafe relay.answer(frame, of: grant)
         else { return false }
         answers += answer
         cachedReads.add(1, ordering: .relaxed)

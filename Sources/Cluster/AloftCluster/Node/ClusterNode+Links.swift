@@ -51,6 +51,8 @@ enum NodeKind {
   static let recall: UInt8 = 25
   /// From format 8 on: a write's `RequestAge` in four bytes, its kind, and its message.
   static let agedWrite: UInt8 = 26
+  /// From format 9 on: the share of a prefix token in 16 bytes, and then the same as `agedWrite`.
+  static let sharedWrite: UInt8 = 27
   /// A `MemberVersion`, at the start of each link.
   static let version: UInt8 = 39
   // The kind 31 is retired, and must not be used again.

@@ -34,7 +34,7 @@ extension SessionReason {
     case .queueFull: "waiting writes"
     case .diskLow: "disk space"
     case .keyTaken, .badNumber, .weaker, .moved, .fenced, .notReady, .lent, .unresolvable,
-      .outcomeForgotten:
+      .outcomeForgotten, .notCovered:
       nil
     }
   }

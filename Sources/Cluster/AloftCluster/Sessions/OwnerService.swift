@@ -130,7 +130,7 @@ final class OwnerService {
     ) { [self] in
       if let refusal = $0 { requests.returned(request, refusal) } else { submit(request, write) }
     }
-    queue.add(queued, of: request.principal, now: machine.now())
+    queue.add(queued, of: request.share ?? request.principal, now: machine.now())
   }
 
   @inline(never)
@@ -146,11 +146,15 @@ final class OwnerService {
     let sender = NodeInstance(peer.id, peer.incarnation)
     switch call.kind {
     case NodeKind.write, NodeKind.repeatedWrite, NodeKind.holderWrite:
-      return unsafe write(message, kind: call.kind, age: 0, for: call, from: sender)
-    case NodeKind.agedWrite:
+      return unsafe write(message, kind: call.kind, age: 0, share: nil, for: call, from: sender)
+    case NodeKind.agedWrite, NodeKind.sharedWrite:
       var reader = unsafe ByteReader(message)
+      let share: Principal? =
+        call.kind == NodeKind.sharedWrite
+        ? try? Principal(high: reader.long(), low: reader.long()) : nil
       guard let age: UInt32 = try? reader.number(), let kind = try? reader.byte() else { break }
-      return unsafe write(reader.rest(), kind: kind, age: age, for: call, from: sender)
+      return unsafe write(
+        reader.rest(), kind: kind, age: age, share: share, for: call, from: sender)
     case NodeKind.query:
       guard let (query, id, principal) = unsafe SessionWire.query(message) else { break }
       let target = Target(id: id, principal: principal, sender: sender)
@@ -162,8 +166,8 @@ final class OwnerService {
   }
 
   private func write(
-    _ message: UnsafeRawBufferPointer, kind: UInt8, age: UInt32, for call: IncomingCall,
-    from sender: NodeInstance
+    _ message: UnsafeRawBufferPointer, kind: UInt8, age: UInt32, share: Principal?,
+    for call: IncomingCall, from sender: NodeInstance
   ) {
     var (loan, since, kind): (UInt64?, UInt64?, UInt8) = (nil, nil, kind)
     var request: UnsafeRawBufferPointer = unsafe message
@@ -197,7 +201,7 @@ final class OwnerService {
     let queued = FairQueue.Write(
       to: id, in: unsafe SessionRequest.sequence(of: request), bytes: request.count,
       age: RequestAge(word: word, readAt: now), deadline: held.deadline, resume: held.resume)
-    queue.add(queued, of: principal, now: now)
+    queue.add(queued, of: share ?? principal, now: now)
   }
 
   private func submit(_ request: UnsafeRawBufferPointer, _ write: RemoteWrite) {

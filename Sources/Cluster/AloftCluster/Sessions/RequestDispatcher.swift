@@ -66,7 +66,7 @@ final class RequestDispatcher {
   /// elsewhere from that time on, as for `PendingRequest.doubt(since:from:)`.
   func write(
     _ request: SessionRequest, deadline: UInt64, age: RequestAge? = nil,
-    repeatedSince since: UInt64? = nil, doubtedFrom: UInt64? = nil,
+    repeatedSince since: UInt64? = nil, doubtedFrom: UInt64? = nil, share: Principal? = nil,
     _ answer: @escaping (SessionOutcome) -> Void
   ) {
     scheduler.stir()
@@ -75,6 +75,7 @@ final class RequestDispatcher {
     ) { outcome, _ in answer(outcome) }
     pending.age = age ?? RequestAge(askedAt: owner.now)
     lastArrival = (owner.now.saturatingMinus(pending.age.askedAt), owner.now)
+    if share != request.principal { pending.share = share }
     if let since { pending.doubt(since: since, from: doubtedFrom) }
     carryOut(router.route(pending, at: owner))
   }

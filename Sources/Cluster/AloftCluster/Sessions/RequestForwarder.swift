@@ -63,13 +63,20 @@ final class RequestForwarder {
     }
     var writer: ByteWriter = buffer.take()
     let age: UInt32 = request.age.word(now: now)
-    if age != 0 {
+    var wrapper: UInt8? = age == 0 ? nil : NodeKind.agedWrite
+    if let share: Principal = request.share, owner.formatVersion >= Forms.causal {
+      wrapper = NodeKind.sharedWrite
+      writer.put(share.high)
+      writer.put(share.low)
+    }
+    if wrapper != nil {
       writer.put(age)
       writer.put(0 as UInt8)
     }
+    let headBytes: Int = writer.count
     let kind: UInt8 = put(request, now: now, &writer)
-    if age != 0 { writer.set(kind, at: MemoryLayout<UInt32>.size) }
-    let outerKind: UInt8 = age == 0 ? kind : NodeKind.agedWrite
+    if wrapper != nil { writer.set(kind, at: headBytes - 1) }
+    let outerKind: UInt8 = wrapper ?? kind
     let bytes: Int = writer.count
     let start: CallStart = call(node, outerKind, writer, request.deadline, now: now) {
       [self] reply in

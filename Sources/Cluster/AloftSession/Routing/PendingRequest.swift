@@ -25,6 +25,8 @@ package final class PendingRequest {
 
   /// See ``SessionRequest/ownerTerm``.
   @safe @exclusivity(unchecked) package var ownerTerm: UInt64 = 0
+  /// Whose turn a write waits for in the owner's ``FairQueue``, unless that is its principal's.
+  @safe @exclusivity(unchecked) package var share: Principal?
   /// The last entry that this node had applied when it was first requested.
   @safe @exclusivity(unchecked) var since: UInt64?
   /// The answer if no better one comes.

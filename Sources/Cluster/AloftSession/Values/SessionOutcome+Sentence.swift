@@ -76,6 +76,9 @@ extension SessionReason {
         + "are refused: leave them to the present owner"
     case .outcomeForgotten:
       "an earlier write has this key, but the session has had too many since to keep its result"
+    case .notCovered:
+      "the token doesn't cover that principal: with a prefix token, name a principal of at most "
+        + "255 bytes that begins with the prefix"
     case .badNumber, .moved, .notReady, .lent, .unresolvable: nil
     }
   }

@@ -40,6 +40,8 @@ package enum SessionReason: Hashable, Sendable {
   case unresolvable
   /// The write's key is known, but the result of the earlier write with that key isn't.
   case outcomeForgotten
+  /// The client's token doesn't cover the principal that the request names. No snapshot has this.
+  case notCovered
 }
 
 /// The numbers that stand for a reason, and not for a quantity.
@@ -52,6 +54,7 @@ private enum Sentinel {
   static var statesFull: UInt64 { 0xFFFF_FFFD }
   static var unresolvable: UInt64 { 1 }
   static var outcomeForgotten: UInt64 { 2 }
+  static var notCovered: UInt64 { 1 }
 }
 
 extension SessionOutcome {
@@ -80,6 +83,7 @@ extension SessionOutcome {
       case .statesFull: outcome(.busy, Sentinel.statesFull)
       case .unresolvable: outcome(.uncertain, Sentinel.unresolvable)
       case .outcomeForgotten: outcome(.uncertain, Sentinel.outcomeForgotten)
+      case .notCovered: outcome(.forbidden, Sentinel.notCovered)
       }
   }
 
@@ -106,6 +110,7 @@ extension SessionOutcome {
     case .busy: .queueFull(count: number)
     case .uncertain where number == Sentinel.outcomeForgotten: .outcomeForgotten
     case .uncertain where number != 0: .unresolvable
+    case .forbidden where number == Sentinel.notCovered: .notCovered
     case .done, .repeated, .exists, .unknown, .closed, .conflict, .forbidden, .notFields,
       .badTransition, .malformed, .notAccepting, .uncertain, .behind:
       nil

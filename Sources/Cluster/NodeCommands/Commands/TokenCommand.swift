@@ -8,11 +8,19 @@ struct TokenCommand: ParsableCommand {
     commandName: "token",
     abstract: "Prints an access token for a session client.")
 
-  @Option(help: "Grants access to this principal's sessions.") var principal: String
+  @Option(help: "Grants access to this principal's sessions.") var principal: String?
+  @Option(help: "Grants access to all principals with this prefix, such as login/.")
+  var prefix: String?
   @Option(help: "Signs the token with the first key in this file.") var keyFile: String
   @Option(
     help: "Sets the token's lifetime, such as 3600 or 12h. Default: as long as the key is in use.")
   var seconds: String?
+
+  func validate() throws {
+    if (principal == nil) == (prefix == nil) {
+      throw ValidationError("Give either --principal or --prefix.")
+    }
+  }
 
   func run() throws {
     let limit = try seconds.map { text in
@@ -27,7 +35,9 @@ struct TokenCommand: ParsableCommand {
     let key = try secrets.keys()[0]
     for doubt in secrets.doubts { Output.error.say("Note: \(doubt)") }
     do {
-      try CommandOutput.say(Node.clientToken(for: principal, validFor: limit, key: key))
+      try CommandOutput.say(
+        prefix.map { try Node.clientToken(forPrefix: $0, validFor: limit, key: key) }
+          ?? Node.clientToken(for: principal ?? "", validFor: limit, key: key))
     } catch {
       throw UserError("\(error)")
     }

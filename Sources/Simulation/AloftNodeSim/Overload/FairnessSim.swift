@@ -24,7 +24,7 @@ package final class FairnessSim {
   private let options: NodeSimOptions
   private let shape: OverloadShape
 
-  /// Of the options, the store, the limit of the wait and the seeded faults count.
+  /// Of the options, the store, the limit of the wait, the token and the seeded faults count.
   package init(seed: UInt64, options: NodeSimOptions) {
     (self.seed, self.options) = (seed, options)
     var shape: OverloadShape = Self.shapes[Int(seed % UInt64(Self.shapes.count))]

@@ -10,12 +10,13 @@ final class OverloadScene {
   /// Whether a node that loses its lease is a violation.
   var demandsLeases: Bool = true
 
-  /// Of the options, the store, the limit of the wait and the seeded faults count.
+  /// Of the options, the store, the limit of the wait, the token and the seeded faults count.
   init(_ shape: OverloadShape, seed: UInt64, options given: NodeSimOptions) {
     var options = NodeSimOptions()
     options.nodes = shape.window == nil || seed % 2 == 0 ? 3 : 1
     options.store = given.store
     options.writeWaitMaxMs = given.writeWaitMaxMs
+    options.hasPrefixToken = given.hasPrefixToken
     options.sessionFaults = given.sessionFaults
     options.isTraced = given.isTraced
     options.hasSmallSizes = false
@@ -28,7 +29,9 @@ final class OverloadScene {
     for host in sim.hosts { host.start(afterMs: 0...100) }
     sim.expect("no start") { sim.unrest() ?? (sim.hasAllVoters ? nil : "not all vote") }
     do {
-      let writers = try SimWriters(clients: shape.clients, bytes: shape.bytes, in: sim)
+      let writers = try SimWriters(
+        clients: shape.clients, bytes: shape.bytes,
+        principal: sim.options.hasPrefixToken && shape.clients > 0 ? "alice/" : "alice", in: sim)
       slowDown()
       writers.create(sessions: shape.sessions)
       // Leases adapt to the disks.

@@ -17,6 +17,7 @@ final class SimWriters {
   private struct Target {
     let caller: SimCaller
     let id: String
+    let principal: String
     /// The last acknowledged write, and the later ones that may have been done.
     var possible: [UInt64] = [0]
   }
@@ -38,15 +39,15 @@ final class SimWriters {
   private var targets: [Target] = []
   private var lastNumber: UInt64 = 0
 
-  /// Without clients, the nodes' own programs write.
+  /// Without clients, the nodes' own programs write. A principal that ends in a slash is a prefix.
   init(clients: Int, bytes: Int, principal: String = "alice", in sim: NodeSim) throws {
     self.sim = sim
     self.bytes = bytes
     self.principal = principal
     if clients == 0 { callers = sim.hosts.compactMap(\.caller) }
-    guard let token = ClientToken(principal: principal, expiry: 0, key: NodeSim.key) else {
-      preconditionFailure("no token")
-    }
+    let token = ClientToken(
+      principal: principal, isPrefix: principal.hasSuffix("/"), expiry: 0, key: NodeSim.key)
+    guard let token else { preconditionFailure("no token") }
     let options = ClientOptions(addresses: sim.hosts.map(\.sessionAddress), token: token)
     for number in 0..<clients {
       if number < Self.loopsMax { loops.append(try sim.makeLoop(in: sim.makeProcess())) }
@@ -63,7 +64,8 @@ final class SimWriters {
       let caller: SimCaller = callers[number % callers.count]
       let id: String = sim.hosts[0].caller?.text(ofSessionNamed: name) ?? ""
       let options = SessionOptions(durability: .durable)
-      targets.append(Target(caller: caller, id: id))
+      let owner: String = principal.hasSuffix("/") ? "\(principal)\(number)" : principal
+      targets.append(Target(caller: caller, id: id, principal: owner))
       send(.create(options, name: name, state: SimWords.bytes(0)), to: number) { [sim] in
         if !$0.isDone { sim.violate("a creation is told \($0.code)") }
       }
@@ -105,7 +107,7 @@ final class SimWriters {
   private func read(_ target: Target, _ answer: @escaping (SessionOutcome, SessionView?) -> Void) {
     unanswered += 1
     target.caller.perform { [self] in
-      target.caller.access(as: principal).read(
+      target.caller.access(as: target.principal).read(
         target.id, .linearizable, milliseconds: Self.patienceMs
       ) { [self] in
         unanswered -= 1
@@ -123,13 +125,13 @@ final class SimWriters {
       unanswered -= 1
       answer($0)
     }
-    target.caller.perform { [topic, principal] in
+    target.caller.perform { [topic] in
       if let topic, case .put(let event) = operation {
         target.caller.node?.sessions.topics.publish(
           TopicWrite([event]), to: topic, milliseconds: Self.patienceMs
         ) { outcome, _ in told(outcome) }
       } else {
-        target.caller.access(as: principal).write(
+        target.caller.access(as: target.principal).write(
           target.id, operation, expected: nil, key: 0, milliseconds: Self.patienceMs, told)
       }
     }

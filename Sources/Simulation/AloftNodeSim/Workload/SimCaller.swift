@@ -71,11 +71,12 @@ final class SimCaller: CustomStringConvertible {
   var node: ClusterNode? { if case .node(let node) = way { node } else { nil } }
   var client: SessionClientCore? { if case .client(let client) = way { client } else { nil } }
 
-  /// A client has one principal.
+  /// A client without a prefix token has one principal, whichever is named.
   func access(as principal: String) -> any SessionAccess<String> {
     switch way {
     case .node(let node): NamedSessionAccess(node, principal: Array(principal.utf8))
-    case .client(let client): client
+    case .client(let client):
+      ClientAccess(client, as: client.options.token.isPrefix ? principal : nil)
     }
   }
 
