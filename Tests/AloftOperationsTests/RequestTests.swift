@@ -49,7 +49,7 @@ struct RequestTests {
   func pieces(piece: Int) throws {
     let text = "GET /metrics?a=b HTTP/1.1\r\nHost: a\r\nAccept: text/plain; q=0.5\r\n\r\nmore"
     let request = try #require(try read(text, piece: piece))
-    #expect(request.method == .get && request.page == "/metrics")
+    #expect(request.method == .get && request.path == "/metrics")
   }
 
   @Test(
@@ -65,11 +65,11 @@ struct RequestTests {
   @Test(
     "A path is the same in each form that clients write",
     arguments: [
-      "/metrics", "/metrics?a=b", "/metrics/", "http://10.0.0.1:9464/metrics",
+      "/metrics", "/metrics?a=b", "http://10.0.0.1:9464/metrics",
       "HTTP://a/metrics?http://b/",
     ])
   func targets(target: String) throws {
-    #expect(try read("GET \(target) HTTP/1.1\r\nHost: a\r\n\r\n")?.page == "/metrics")
+    #expect(try read("GET \(target) HTTP/1.1\r\nHost: a\r\n\r\n")?.path == "/metrics")
   }
 
   @Test("Requests that arrive together are read one by one", arguments: [1, 5, .max])
@@ -79,7 +79,7 @@ struct RequestTests {
     while !rest.isEmpty {
       reader.feed(Array(rest.prefix(piece)))
       rest = rest.dropFirst(piece)
-      while let request = try reader.next() { pages.append(request.page) }
+      while let request = try reader.next() { pages.append(request.path) }
     }
     #expect(pages == ["/", "/health", "/ready"] && !reader.isWithinRequest)
   }

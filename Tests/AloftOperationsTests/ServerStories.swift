@@ -88,7 +88,7 @@ struct ServerStories {
       #expect(!page.contains("src=\"http") && !page.contains("@import"))
       let head = try await ask(address, "HEAD / HTTP/1.1\r\nHost: a\r\n\r\n")
       #expect(head.hasPrefix("HTTP/1.1 200") && head.hasSuffix("\r\n\r\n"))
-      for (path, status) in [("/health", 200), ("/ready", 200), ("/none", 404)] {
+      for (path, status) in [("/health", 200), ("/ready/", 200), ("/none", 404), ("/a/b", 404)] {
         let text = try await ask(address, "GET \(path) HTTP/1.1\r\nHost: a\r\n\r\n")
         #expect(text.hasPrefix("HTTP/1.1 \(status) "), "\(path)")
       }

@@ -93,44 +93,56 @@ public final class OperationsServer: Sendable {
   }
 
   private var server: HTTPServer {
-    HTTPServer(rules.options) { [self] (request: HTTPRequest) async -> HTTPResponse in
-      let others: Int = rules.others(before: request.connection)
-      var response: HTTPResponse = await answer(request, others: others)
+    let router = HTTPRouter()
+    router.add { [rules] request, next in
+      let isCrowded: Bool = rules.others(before: request.connection) >= Self.connectionsMax / 2
+      var response: HTTPResponse =
+        request.method == .options
+        ? HTTPResponse(.noContent, .page(.noContent)) : try await next(request)
       // Where many are open, none is kept for a client that may not need it any more.
-      if others >= Self.connectionsMax / 2 { response.fields.add("Connection", "close") }
+      if isCrowded { response.fields.add("Connection", "close") }
       return response
     }
+    let limited: HTTPRouter = router.group().add(middleware: rejectIfFull)
+    // Some clients add a slash to the path.
+    for end in ["", "/"] {
+      router.get("/health" + end) { [self] _ in await unlessHung(await health()) }
+      router.get("/ready" + end) { [self] _ in await unlessHung(await readiness()) }
+      router.get("/events" + end, use: events)
+      limited.get("/metrics" + end) { [self] _ in
+        let text: String = await metrics()
+        return HTTPResponse(.ok, .page(.ok, type: Exposition.contentType), body: Array(text.utf8))
+      }
+    }
+    limited.get("/") { _ in
+      HTTPResponse(
+        .ok, .page(.ok, type: "text/html; charset=utf-8"), body: PackageResources.live_html)
+    }
+    limited.get("/*") { _ in
+      .line(.notFound, "unknown path; the paths are /, /metrics, /health, /ready and /events")
+    }
+    return HTTPServer(rules.options, router: router)
   }
 
   // MARK: Answers
 
-  private func answer(_ request: HTTPRequest, others: Int) async -> HTTPResponse {
-    let page: String = request.head.page
-    if page == "/events", request.method == .get {
-      guard rules.countAsStream(request.connection) else {
-        EventLoop.reportLimit("live pages", "the operations server has rejected a stream")
-        return .line(
-          .serviceUnavailable, "\(Self.streamsMax) live pages are open, the maximum: close some")
-      }
-    } else if others >= Self.connectionsMax, page != "/health", page != "/ready" {
-      EventLoop.reportLimit("page connections", "the operations server has rejected a request")
-      return .line(.serviceUnavailable, "\(Self.connectionsMax) connections are open, the maximum")
+  @Sendable private func rejectIfFull(
+    _ request: HTTPRequest, _ next: HTTPRouter.Handler
+  ) async throws -> HTTPResponse {
+    if rules.others(before: request.connection) < Self.connectionsMax {
+      return try await next(request)
     }
-    if request.method == .options { return HTTPResponse(.noContent, .page(.noContent)) }
-    return switch page {
-    case "/":
-      HTTPResponse(
-        .ok, .page(.ok, type: "text/html; charset=utf-8"), body: PackageResources.live_html)
-    case "/events": .endless(fields: .page(.ok, type: "text/event-stream"), write: sendEvents)
-    case "/metrics":
-      HTTPResponse(.ok, .page(.ok, type: Exposition.contentType), body: Array(await metrics().utf8))
-    case "/health": await unlessHung(await health())
-    case "/ready": await unlessHung(await readiness())
-    default:
-      .line(
-        .notFound,
-        "unknown path; the paths are /, /metrics, /health, /ready and /events")
+    EventLoop.reportLimit("page connections", "the operations server has rejected a request")
+    return .line(.serviceUnavailable, "\(Self.connectionsMax) connections are open, the maximum")
+  }
+
+  @Sendable private func events(_ request: HTTPRequest) -> HTTPResponse {
+    guard request.method == .head || rules.countAsStream(request.connection) else {
+      EventLoop.reportLimit("live pages", "the operations server has rejected a stream")
+      return .line(
+        .serviceUnavailable, "\(Self.streamsMax) live pages are open, the maximum: close some")
     }
+    return .endless(fields: .page(.ok, type: "text/event-stream"), write: sendEvents)
   }
 
   /// All figures in Prometheus' text format.

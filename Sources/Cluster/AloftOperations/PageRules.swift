@@ -69,12 +69,3 @@ package final class PageRules: HTTPScriptRules {
     }
   }
 }
-
-extension HTTPRequestHead {
-  /// The path as this server knows it: without the slash at the end that some clients add.
-  package var page: String {
-    let path = path
-    if path.isEmpty { return "/" }
-    return path.utf8.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
-  }
-}
