@@ -283,7 +283,7 @@ let cluster: [Target] = [
   module("AloftSessionClient", ["Aloft", "AloftClientCore"]),
   // A node as a program of its own, and questions to it.
   program("aloft-node", ["NodeCommands"]),
-  module("NodeCommands", ["AloftOperations", "CAloft", argumentParser]),
+  module("NodeCommands", ["AloftOperations", "AloftTLS", "CAloft", argumentParser]),
 ].map(placed(in: "Cluster"))
 
 let clusterSimulation: [Target] = [

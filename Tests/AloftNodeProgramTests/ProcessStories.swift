@@ -190,6 +190,8 @@ final class NodeProgram: @unchecked Sendable {
   let address: String
   /// Where it listens for clients of sessions, if it was told to.
   let clientListener: String?
+  /// The URL at which it serves sessions over HTTP, if it was told to.
+  let sessionURL: String?
 
   static var program: URL {
     productsUnderTest.appendingPathComponent("aloft-node")
@@ -239,6 +241,7 @@ final class NodeProgram: @unchecked Sendable {
     }
     address = found
     self.clientListener = door
+    sessionURL = line("sessions over HTTP at ")
   }
 
   /// One that should not start: its status, and what it said.

@@ -26,7 +26,8 @@ struct ImportTests {
   ])
   private static let nodeProgram: Set<String> = system.union(nodeParts).union([
     "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
-    "AloftPostgres", "ArgumentParser", "CAloft", "FoundationEssentials",
+    "AloftPostgres", "ArgumentParser", "CAloft", "FoundationEssentials", "AloftHTTP",
+    "AloftHTTPCodec", "AloftSession", "AloftTLS",
   ])
 
   private static let toolsForC: Set<String> = system.union([

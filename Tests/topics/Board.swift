@@ -58,7 +58,7 @@ struct Board: Sendable {
     case "/card": try await set(call["card"], to: call.text, in: room, key: call.key ?? "")
     case "/remove":
       _ = try await sessions.open(named: "removed/\(room.name)/\(call["user"])")
-      try await room.endStreams(of: sessions.principal(call["user"]))
+      try await room.endStreams(of: sessions.principal("login/" + call["user"]))
     default: throw HTTPError(.notFound, "no such page")
     }
     return .text("done")

@@ -74,7 +74,8 @@ struct SingleCalls: Sendable {
       }
     case "log-in": return try await logIn(call["user"], sessions)
     case "logins":
-      return try await logins(of: sessions.principal(call["user"]), sessions).map { login in
+      let user: Principal = try await sessions.principal("login/" + call["user"])
+      return try await logins(of: user, sessions).map { login in
         ["created": login.createdAt, "used": login.lastUsedAt, "left": login.remainingLifetime]
           .mapValues(Self.seconds)
       }

@@ -4,6 +4,8 @@ struct ConnectionBudget {
   let node: Int
   /// Connections of the control socket and the page.
   let control: Int
+  /// Connections of the server for sessions over HTTP; 0 without one.
+  let http: Int
   /// The descriptor limit that all clients would need.
   let descriptorsWanted: Int
   /// Whether the limit allows fewer clients than the default.
@@ -24,10 +26,12 @@ struct ConnectionBudget {
 
   /// Raises the descriptor limit. Where that isn't enough, the default gives way.
   /// - Throws: ``UserError`` if a number of clients was given, and the limit is too low for it.
-  init(clients: Int?, loops: Int) throws {
-    let beside: Int = Self.files + Self.descriptorsPerLoop * loops
+  init(clients: Int?, loops: Int, servesHTTP: Bool) throws {
+    let httpLoops: Int = servesHTTP ? min(loops, SessionHTTPServer.loopsMax) : 0
+    let httpWanted: Int = servesHTTP ? min(clients ?? .max, SessionHTTPServer.connectionsUsual) : 0
+    let beside: Int = Self.files + Self.descriptorsPerLoop * (loops + httpLoops)
     let wanted: Int = (clients ?? Self.clientsUsual) + Self.connectionsBeside
-    descriptorsWanted = wanted + ControlServer.connectionsMax + beside
+    descriptorsWanted = wanted + httpWanted + ControlServer.connectionsMax + beside
     let limit: Int = Descriptors.raise(to: descriptorsWanted)
     if let clients, limit < descriptorsWanted {
       throw UserError(
@@ -36,7 +40,8 @@ struct ConnectionBudget {
     }
     let room: Int = max(64, limit - beside)
     control = min(ControlServer.connectionsMax, room / 4)
-    node = min(wanted, room - control)
+    http = limit >= descriptorsWanted ? httpWanted : min(httpWanted, room / 4)
+    node = min(wanted, room - control - http)
     isShort = node < wanted
   }
 }

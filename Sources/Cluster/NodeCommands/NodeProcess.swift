@@ -17,6 +17,7 @@ final class NodeProcess: Sendable {
   /// The node's runtime.
   private let runtime: Runtime
   private let control: ControlServer
+  private let sessionHTTP: SessionHTTPServer?
   private let place = NodePlace()
   private let journal = Journal()
   /// The reason if it has ended by itself, for the exit status.
@@ -31,12 +32,17 @@ final class NodeProcess: Sendable {
     self.options = options
     log = options.log
     Self.hasBegun.store(true, ordering: .relaxed)
-    connections = try ConnectionBudget(clients: options.node.clientsMax, loops: options.loops)
+    connections = try ConnectionBudget(
+      clients: options.node.clientsMax, loops: options.loops, servesHTTP: options.sessionHTTP != nil
+    )
     manager = try ServiceManager()
     self.signals = signals
     runtime = try Runtime(.init(eventLoops: options.loops, connectionsMax: connections.node))
     control = try ControlServer(connectionsMax: connections.control)
-    for watched in [runtime, control.runtime] {
+    sessionHTTP = try options.sessionHTTP.map { [connections] in
+      try SessionHTTPServer($0, loops: options.loops, connectionsMax: connections.http)
+    }
+    for case let watched? in [runtime, control.runtime, sessionHTTP?.runtime] {
       watched.logStalls { [log] in
         log.write(.warning, "an event loop is stalled", [("stall", "\($0)")])
       }
@@ -53,6 +59,9 @@ final class NodeProcess: Sendable {
       let operations = control.operations(runtime, place, journal)
       let handler = ControlHandler(options.node.name, place, signals, options, operations)
       try await control.open(options, operations, handler, manager)
+      if let url: String = try await sessionHTTP?.open(place, log) {
+        Output.addresses.say("sessions over HTTP at \(url)")
+      }
       for notice in options.notices { log.write(.notice, notice) }
       if connections.isShort {
         log.write(
@@ -193,6 +202,7 @@ final class NodeProcess: Sendable {
   private func finish(_ node: Node?) async {
     if end.withLock({ $0 }) == nil { place.stop() }
     manager.notify("STOPPING=1")
+    await sessionHTTP?.close()
     await node?.shutdown()
     await runtime.shutdown(within: .milliseconds(200))
     await control.close()

@@ -7,7 +7,7 @@ enum OptionNames {
     "plaintext-off-loopback", "metrics-listen", "log", "log-level", "join-within",
     "found", "join-only", "principal-limits", "log-engine",
     "expect", "leave-at-stop", "forget-after", "store", "store-replicated",
-    "store-password-file", "store-plaintext", "format-version-max",
+    "store-password-file", "store-plaintext", "format-version-max", "session-http-listen",
   ]
 
   static var list: String { all.sorted().joined(separator: ", ") }

@@ -11,6 +11,7 @@ struct RunOptions: Sendable {
   let secrets: Secrets
   let loops: Int
   var metrics: SocketAddress?
+  var sessionHTTP: SessionHTTPOptions?
   let control: SocketAddress?
   let log: Log
   /// How long it tries to join.
@@ -24,7 +25,8 @@ struct RunOptions: Sendable {
 
   /// Reads the keys, the certificates and the store's connection string again.
   func reload(_ running: Node) async throws {
-    try await secrets.reload(running)
+    let certificates: NodeOptions.TLS? = try await secrets.reload(running)
+    try sessionHTTP?.replace(certificates)
     guard let storeFile, !OperatorFile.isPipe(storeFile) else { return }
     guard let store: String = try Settings(file: storeFile, environment: [:])["store"] else {
       throw UserError("\(storeFile) names no store any more: the node keeps the one that it has")
@@ -49,6 +51,11 @@ struct RunOptions: Sendable {
     options.node.sessionListen = try node.sessionListen.map { try resolved($0, "session-listen") }
     options.node.advertise = try node.advertise.map { try resolved($0, "advertise") }
     options.metrics = try metrics.map { try resolved($0, "metrics-listen") }
+    if let http: SessionHTTPOptions = sessionHTTP {
+      let address: SocketAddress = try resolved(http.address, SessionHTTPOptions.option)
+      try http.checkEncryption(at: address)
+      options.sessionHTTP?.address = address
+    }
     return options
   }
 
@@ -78,6 +85,7 @@ struct RunOptions: Sendable {
       rows.append(("forget-after", text))
     }
     rows.append(("session-listen", node.sessionListen?.description ?? ""))
+    if let sessionHTTP { rows.append((SessionHTTPOptions.option, "\(sessionHTTP.address)")) }
     rows.append(("metrics-listen", metrics?.description ?? ""))
     rows.append(("control", control?.host ?? ""))
     rows.append(("zone", node.zone))

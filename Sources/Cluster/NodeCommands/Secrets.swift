@@ -115,10 +115,13 @@ struct Secrets: Sendable {
   }
 
   /// Reads all of them again, and makes the node use them from now on.
-  func reload(_ node: Node) async throws {
+  /// - Returns: the certificates, if there are any.
+  func reload(_ node: Node) async throws -> NodeOptions.TLS? {
     var now = self
     now.piped = [:]
     try await node.setKeys(now.keys())
-    if let tls = try now.tls() { try await node.setCertificates(tls) }
+    guard let tls: NodeOptions.TLS = try now.tls() else { return nil }
+    try await node.setCertificates(tls)
+    return tls
   }
 }

@@ -7,7 +7,7 @@ import FoundationEssentials
 // From docs/guides/LOGINS.md:
 func logIn(_ user: String, _ sessions: Sessions) async throws -> String {
   let session = try await sessions.create(
-    principal: sessions.principal(user), idleTimeout: .seconds(14 * 86_400),
+    principal: sessions.principal("login/" + user), idleTimeout: .seconds(14 * 86_400),
     // End. A node that is alone can't replicate.
     options: SessionOptions(lifetime: .seconds(30 * 86_400), durability: .durable))
   // From docs/guides/LOGINS.md:
@@ -19,7 +19,7 @@ func login(
 ) async throws -> (session: Session, contents: Session.Contents)? {
   let id = String(decoding: cookie.utf8.prefix(32), as: UTF8.self)
   let name = String(decoding: cookie.utf8.dropFirst(32), as: UTF8.self)
-  let user = try await sessions.principal(name)
+  let user = try await sessions.principal("login/" + name)
   do {
     return try await sessions.find(id, principal: user)
   } catch let failure as SessionFailure where failure.code == .forbidden {

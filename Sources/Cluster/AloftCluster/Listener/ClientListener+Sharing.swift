@@ -56,7 +56,7 @@ extension ClientListener {
       members[connection.place] = last
       last.place = connection.place
     }
-    held[connection.channel.id] = nil
+    if let id: ConnectionID = connection.channel.id { held[id] = nil }
     guard let share = connection.share, let grant = connection.grant else { return }
     while !connection.parked.writes.isEmpty { unpark(connection) }
     share.connections -= 1
@@ -96,7 +96,7 @@ extension ClientListener {
       queue.waiting.append(connection)
     }
     connection.pause = wait
-    held[connection.channel.id] = connection
+    if let id: ConnectionID = connection.channel.id { held[id] = connection }
     connection.channel.pauseReading()
     return .later
   }
@@ -264,7 +264,7 @@ extension ClientListener {
     if !isWellFormed { return refuse(connection, .malformed) }
     if connection.waits == .no {
       (connection.pause, connection.isQueued) = (nil, false)
-      held[connection.channel.id] = nil
+      if let id: ConnectionID = connection.channel.id { held[id] = nil }
       connection.channel.resumeReading()
     }
   }

@@ -79,12 +79,17 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   /// have been sent long ago, if this process was stopped, but not before the earlier of them.
   private(set) var ticks: (earlier: (at: UInt64, index: UInt64), last: (at: UInt64, index: UInt64))
   private var acceptedUntil: UInt64 = 0
+  /// After a pause of the process, single requests are refused until this time. They may have
+  /// waited in a socket for longer than sessions keep the keys of their retries.
+  private(set) var staleUntil: UInt64 = 0
   private var living: (epoch: Epoch, members: LivingMembers)?
   private(set) var isStopped = false
 
   static let greetingFrameMax = 512
   /// No client leaves a silent node sooner: see `ClientOptions.silenceMs`.
   static let clientStaysNs: UInt64 = 200_000_000
+  /// A longer time between two ticks counts as a pause. A closed session keeps its keys for 30 s.
+  private static let pauseNs: UInt64 = 5_000_000_000
 
   init(_ node: ClusterNode, _ options: ClientListenerOptions) throws(LinkError) {
     self.node = node
@@ -169,7 +174,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
     guard !isStopped else { return }
     isStopped = true
     if let listener { loop.acceptor.close(listener) }
-    for connection in Array(connections.values) { leave(connection, .notReady) }
+    for connection in members + connections.values { leave(connection, .notReady) }
     if let listener { for sibling in siblings { sibling.stop(listener) } }
     siblings = []
   }
@@ -190,7 +195,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   func enter(_ channel: ListenerChannel) -> ListenerConnection {
     statistics.accepted += 1
     let connection = ListenerConnection(channel)
-    connections[channel.id] = connection
+    if let id: ConnectionID = channel.id { connections[id] = connection }
     connection.timer = loop.timers.start(
       afterMilliseconds: UInt64(options.greetingMs)
     ) { [weak self, weak connection] in
@@ -316,7 +321,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   }
 
   /// The connection isn't needed any more.
-  private func end(_ connection: ListenerConnection) {
+  func end(_ connection: ListenerConnection) {
     guard !connection.isOver else { return }
     connection.isOver = true
     if let timer = connection.timer { loop.timers.cancel(timer) }
@@ -333,6 +338,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   func tick() {
     guard let node, !isStopped else { return }
     let now = loop.machine.now()
+    if now > ticks.last.at + Self.pauseNs { staleUntil = now + options.waitMs * 1_000_000 }
     ticks = (ticks.last, (now, node.sessions.owner.knownIndex))
     if node.core.isAccepting {
       acceptedUntil = now + options.waitMs * 1_000_000
@@ -340,11 +346,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
     } else if node.core.isCutOff {
       acceptedUntil = 0
     }
-    if !isAccepting, !connections.isEmpty {
-      for connection in Array(connections.values) where connection.isUp {
-        leave(connection, .notReady)
-      }
-    }
+    if !isAccepting { for connection in members { leave(connection, .notReady) } }
     checkKeys(node)
     assure(now)
   }

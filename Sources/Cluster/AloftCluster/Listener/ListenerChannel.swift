@@ -5,11 +5,14 @@ import AloftEngine
 enum ListenerChannel {
   case home(ClientChannel)
   case sibling(SiblingChannel)
+  case request(TokenRequestChannel)
 
-  var id: ConnectionID {
+  /// Nil for a token request, which has no connection of the node's runtime.
+  var id: ConnectionID? {
     switch self {
     case .home(let channel): channel.id
     case .sibling(let channel): channel.id
+    case .request: nil
     }
   }
 
@@ -18,6 +21,7 @@ enum ListenerChannel {
     switch self {
     case .home(let channel): channel.loop.connections.address(of: channel.id, peer: true)
     case .sibling(let channel): channel.address
+    case .request: nil
     }
   }
 
@@ -26,6 +30,7 @@ enum ListenerChannel {
     switch self {
     case .home(let channel): channel.send(frame)
     case .sibling(let channel): channel.send(frame)
+    case .request(let channel): channel.send(frame)
     }
   }
 
@@ -35,6 +40,7 @@ enum ListenerChannel {
     switch self {
     case .home(let channel): channel.isBlocked
     case .sibling(let channel): channel.isBlocked
+    case .request: false
     }
   }
 
@@ -43,6 +49,7 @@ enum ListenerChannel {
     switch self {
     case .home(let channel): channel.hasQueuedLess(than: bytes)
     case .sibling(let channel): channel.hasQueuedLess(than: bytes)
+    case .request: true
     }
   }
 
@@ -50,6 +57,7 @@ enum ListenerChannel {
     switch self {
     case .home(let channel): channel.loop.reader.pause(channel.id)
     case .sibling(let channel): channel.setPaused(true)
+    case .request: break
     }
   }
 
@@ -57,6 +65,7 @@ enum ListenerChannel {
     switch self {
     case .home(let channel): channel.loop.reader.resume(channel.id)
     case .sibling(let channel): channel.setPaused(false)
+    case .request: break
     }
   }
 
@@ -65,6 +74,7 @@ enum ListenerChannel {
     switch self {
     case .home(let channel): channel.loop.connections.close(channel.id)
     case .sibling(let channel): channel.close()
+    case .request(let channel): channel.close()
     }
   }
 }

@@ -167,8 +167,8 @@ package final class ClusterNode: @unchecked Sendable {
       core.expected = options.expectedNodes.map { UInt8($0) }
       core.forgetAfter = options.forgetAfterNanoseconds
       core.formsMax = UInt8(clamping: options.formatVersionMax ?? .max)
-      if let address = options.sessionListen, let clientListenerNumber {
-        try openClientListener(address, clientListenerNumber)
+      if options.sessionListen != nil || options.servesTokenRequests {
+        try openClientListener(clientListenerNumber)
       }
     } catch {
       links.stop()
@@ -270,21 +270,20 @@ package final class ClusterNode: @unchecked Sendable {
     }
   }
 
-  private func openClientListener(
-    _ address: SocketAddress, _ listener: UInt16
-  ) throws(NodeError) {
+  private func openClientListener(_ listener: UInt16?) throws(NodeError) {
     let clientListener: ClientListener
     do throws(LinkError) {
       clientListener = try ClientListener(self, options.clientListener)
     } catch {
       throw NodeError(error.description)
     }
+    self.clientListener = clientListener
+    guard let address = options.sessionListen, let listener else { return }
     do throws(AloftError) {
       clientAddress = try clientListener.listen(on: address, listener: listener)
     } catch {
       throw NodeError("can't listen on \(address) for sessions: \(error)")
     }
-    self.clientListener = clientListener
   }
 
   private func begin() {

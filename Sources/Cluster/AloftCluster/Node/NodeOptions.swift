@@ -127,6 +127,8 @@ public struct NodeOptions: Sendable {
   }
   /// Connections of clients; nil for the listener's default.
   package var clientsMax: Int?
+  /// Whether the node takes a `TokenRequest`, also without ``sessionListen``.
+  package var servesTokenRequests: Bool = false
 
   /// How long writes may wait before the principals that fill a queue get `busy`. From 100 ms to a
   /// minute, and the same for all nodes. Nil allows two thirds of their callers' time limit, and a

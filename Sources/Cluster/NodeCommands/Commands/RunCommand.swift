@@ -37,6 +37,10 @@ struct RunArguments: ParsableArguments {
   var listen: String?
   @Option(help: "Listens for session clients on this HOST:PORT. Default: none.")
   var sessionListen: String?
+  @Option(
+    help: "Serves sessions over HTTP on this HOST:PORT, with TLS unless on loopback. Default: none."
+  )
+  var sessionHttpListen: String?
   @Option(help: "Tells other nodes to connect to this HOST:PORT. Default: derived from --listen.")
   var advertise: String?
   @Option(
@@ -193,15 +197,28 @@ struct RunArguments: ParsableArguments {
     guard let joinLimit = Written.duration(limit, unit: .seconds(1)), joinLimit > .zero else {
       throw UserError("join-within must be a time such as 30s or 5m, not `\(limit)`")
     }
+    let http: SessionHTTPOptions? = try sessionHTTP(settings, options.tls)
+    options.servesTokenRequests = http != nil
     return RunOptions(
       node: options, secrets: secrets, loops: loops,
       metrics: try (metricsListen ?? settings["metrics-listen"]).map {
         try address($0, "metrics-listen", orPath: true)
       },
-      control: controlPath(settings).map { SocketAddress(unixPath: $0) }, log: log,
-      joinLimit: joinLimit,
+      sessionHTTP: http, control: controlPath(settings).map { SocketAddress(unixPath: $0) },
+      log: log, joinLimit: joinLimit,
       leavesAtStop: try leaveAtStop || flag(settings, "leave-at-stop") || options.store != nil,
       notices: settings.notices, storeFile: store == nil ? settings.source(of: "store") : nil)
+  }
+
+  private func sessionHTTP(
+    _ settings: Settings, _ certificates: NodeOptions.TLS?
+  ) throws -> SessionHTTPOptions? {
+    let option: String = SessionHTTPOptions.option
+    guard let text: String = sessionHttpListen ?? settings[option] else { return nil }
+    let http = try SessionHTTPOptions(address(text, option), certificates)
+    // A host name is checked once it is resolved.
+    if Self.isIP(http.address.host) { try http.checkEncryption(at: http.address) }
+    return http
   }
 
   private func controlPath(_ settings: Settings) -> String? {

@@ -1,0 +1,1 @@
+../AloftNodeSessionTests/LoginSample.swift

@@ -1,0 +1,138 @@
+import Aloft
+import AloftNode
+import AloftSessionClient
+import Foundation
+import NodeSupport
+import TestSupport
+import Testing
+
+/// `aloft-node` serves sessions over HTTP to Python and to curl.
+@Suite(.serialized)
+struct SessionHTTPStories {
+  private static let key: String = "a key of enough bytes"
+  private static let listen: [String] = ["--session-http-listen", "127.0.0.1:0"]
+
+  @Test("Python checks, renews and ends a Swift service's logins, through kills and freezes")
+  func python() async throws {
+    let files = try NodeFiles(key: Self.key)
+    let faults: Int = testSize(2, long: 12)
+    let script: URL = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+      .appendingPathComponent("../clients/http_sessions.py").standardized
+    var words: [String] = [script.path, NodeProgram.program.path, files.data(""), "\(faults)"]
+    if let testStore {
+      let schema: String = testSchema(data: files.data("service"))
+      words += ["--store", testStore, "--store-replicated", "--cluster", schema]
+    }
+    let python: Process = try Self.start(["python3", "-B"] + words)
+    defer { if python.isRunning { python.terminate() } }
+    try await eventually("the nodes have started") {
+      FileManager.default.fileExists(atPath: files.data("seed")) || !python.isRunning
+    }
+    let seed = try String(contentsOfFile: files.data("seed"), encoding: .utf8)
+
+    var options = NodeOptions(
+      name: "service", keys: [Array(Self.key.utf8)], data: files.data("service"))
+    options.seeds = [try #require(SocketAddress(text: seed))]
+    (options.role, options.weight) = (.standby, 0)
+    let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 256))
+    let node: Node = try await runtime.join(options.forThisRun, within: .seconds(60))
+    var cookies: [String] = []
+    for number in 0...faults { cookies.append(try await logIn("user\(number)", node.sessions)) }
+    let room: Topic = node.sessions.topic("room")
+    try await room.publish([1])
+    try cookies.joined(separator: "\n")
+      .write(toFile: files.data("cookies"), atomically: true, encoding: .utf8)
+
+    // Each of the script's waits has a timeout.
+    while python.isRunning, !FileManager.default.fileExists(atPath: files.data("checked")) {
+      try await Task.sleep(for: .milliseconds(50))
+    }
+    try #require(python.isRunning, "the script has failed, and has printed why")
+    var kept: Session?
+    try await eventually("the service has its last login") {
+      kept = try? await login(of: cookies[faults], node.sessions)?.session
+      return kept != nil
+    }
+    #expect(try await kept?.remainingLifetime() ?? .zero > .seconds(80 * 86_400))
+    for cookie in cookies.dropLast() { #expect(try await login(of: cookie, node.sessions) == nil) }
+    #expect(try await room.info() != nil)
+    await node.shutdown()
+    await runtime.shutdown(within: .seconds(1))
+    try Data().write(to: URL(fileURLWithPath: files.data("finished")))
+    try await eventually("the script has ended") { !python.isRunning }
+    #expect(python.terminationStatus == 0)
+  }
+
+  @Test("A request counts against the same limits as a client with its token")
+  func sharedLimits() async throws {
+    let files = try NodeFiles(key: Self.key)
+    let limits: [String] = ["--principal-limits", "clients=1,sessions=1"]
+    let node = try NodeProgram(
+      "a", files, seeds: [], Self.listen + ["--session-listen", "127.0.0.1:0"] + limits)
+    let url: String = try #require(node.sessionURL) + "/v1/sessions"
+    let token: String = try Node.clientToken(forPrefix: "login/", key: Array(Self.key.utf8))
+    let runtime = try Runtime(.init(eventLoops: 1))
+    let address = try #require(node.clientListener.flatMap { SocketAddress(text: $0) })
+    var options = SessionClientOptions(addresses: [address], token: token)
+    options.silence = .seconds(60)
+    let client = try await SessionClient.connect(runtime, options, within: .seconds(60))
+    let create: [String] = ["-X", "POST", url + "?durability=durable&principal=login/ada"]
+    #expect(try Self.status(token, create) == "503")
+
+    let other: String = try NodeProgram.token(for: "bob", files)
+    #expect(try Self.status(other, ["-X", "POST", url]) == "422")
+    for status in ["201", "507"] {
+      #expect(try Self.status(other, ["-X", "POST", url + "?durability=durable"]) == status)
+    }
+    await client.close()
+    try await eventually("the token has room") { try Self.status(token, create) == "201" }
+    await runtime.shutdown(within: .seconds(1))
+  }
+
+  @Test("With a certificate the node serves HTTPS alone, and `reload` replaces the certificate")
+  func encryption() throws {
+    let files = try NodeFiles(key: Self.key)
+    let authority = try CertificateAuthority()
+    try authority.make("node", hosts: ["DNS:other.test"])
+    let tls: [String] = [
+      "--certificate", authority.path("node.pem"), "--private-key", authority.path("node.key"),
+      "--authorities", authority.path("ca.pem"),
+    ]
+    let node = try NodeProgram("a", files, seeds: [], Self.listen + tls)
+    let url: String = try #require(node.sessionURL) + "/v1/names/none"
+    let token: String = try NodeProgram.token(for: "ada", files)
+    let request: [String] = ["--cacert", authority.path("ca.pem"), url]
+    #expect(url.hasPrefix("https://"))
+    #expect(try Self.status(token, request) == "000")
+    try authority.make("node", hosts: ["IP:127.0.0.1"])
+    try node.ask("reload")
+    #expect(try Self.status(token, request) == "404")
+    #expect(try Self.status(token, ["http" + url.dropFirst(5)]) == "000")
+  }
+
+  @Test("Plain text off loopback is rejected before anything listens, whatever the other options")
+  func plainText() throws {
+    let options: [String] = ["--session-http-listen", "0.0.0.0:0", "--plaintext-off-loopback"]
+    let (status, text) = try NodeProgram.failing("a", NodeFiles(), seeds: [], options)
+    #expect(status != 0 && text.contains("needs TLS"), "\(text)")
+  }
+
+  private static func start(_ words: [String], output: Pipe? = nil) throws -> Process {
+    let process = Process()
+    process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
+    process.arguments = words
+    if let output { process.standardOutput = output }
+    try process.run()
+    return process
+  }
+
+  /// The status of curl's request; "000" without a response.
+  private static func status(_ token: String, _ words: [String]) throws -> String {
+    let output = Pipe()
+    let curl: [String] = ["curl", "-s", "--noproxy", "*", "-m", "60", "-o", "/dev/null"]
+    let process: Process = try start(
+      curl + ["-w", "%{http_code}", "-H", "Authorization: Bearer \(token)"] + words, output: output)
+    defer { process.waitUntilExit() }
+    return String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
+  }
+}
