@@ -203,6 +203,13 @@ int aloft__unshare_descriptors(void) {
   return status;
 }
 
+uintptr_t aloft__descriptor_table(void) {
+  pthread_rwlock_rdlock(&lock);
+  descriptor_table *table = current_table();
+  pthread_rwlock_unlock(&lock);
+  return (uintptr_t)table;
+}
+
 int aloft__has_private_descriptors(void) { return of_thread != NULL; }
 
 void aloft__forget_private_descriptors(void) {

@@ -112,6 +112,9 @@ static void respond_file(aloft_exchange exchange, int is_huge) {
   if (is_huge) CHECK(ftruncate(fileno(file), 1 << 30) == 0);
   OK(aloft_http_respond_file(exchange, &response, fileno(file), 2));
   fclose(file);
+  EXPECT(ALOFT_ECLOSED, aloft_http_write(exchange, "stray", 5));
+  (void)aloft_http_finish(exchange);
+  (void)aloft_http_abort(exchange);
   file_connection = exchange.connection.id;
 }
 

@@ -176,6 +176,8 @@ int64_t aloft__connection_taken(aloft__loop *loop, uint32_t slot);
 int aloft__connection_unsent(aloft__loop *loop, uint32_t slot);
 int aloft__connection_has_unread(aloft__loop *loop, uint32_t slot);
 
+// Any thread: a number that is the same for all threads that share its descriptor table.
+uintptr_t aloft__descriptor_table(void);
 // Another descriptor of an open connection's socket, which any thread may use, or a negative errno
 // value. A loop with a private descriptor table has none to give.
 int aloft__connection_duplicate(aloft__loop *loop, uint32_t slot);

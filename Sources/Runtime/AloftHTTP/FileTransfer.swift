@@ -34,6 +34,8 @@ extension HTTPResponse {
 private struct FileTransfer {
   /// The most bytes that one step sends, so that other work gets the thread in between.
   private static var sentBytesMax: Int { 16 << 20 }
+  /// Fewer bytes are read, which is cheaper than duplicating the socket.
+  private static var sentBytesMin: Int { 16 << 10 }
   /// The bytes that a step reads after `sendfile`, and in its place.
   private static var readBytes: (afterSending: Int, instead: Int) { (4 << 10, 256 << 10) }
 
@@ -43,22 +45,27 @@ private struct FileTransfer {
   func send(_ whole: Range<Int>) async throws {
     guard let exchange: HTTPExchange = writer.exchange else { return try await copy(whole) }
     let (loop, core, number) = (exchange.eventLoop, exchange.core, exchange.number)
-    guard try await loop.run({ core.hasBody(number) }) else { return }
-    var rest: Range<Int> = whole
+    let connection: Connection = exchange.connection
+    var rest: Range<Int> = try await loop.run { core.hasBody(number) } ? whole : 0..<0
     while !rest.isEmpty {
       while try await !loop.run({ core.flushOutput(number) }) {
         try await loop.reply { core.whenWritable(number, $0) }
       }
-      let sender: Connection.FileSender? = try await loop.run { core.connection.makeFileSender() }
+      // The loop writes the last bytes, so that it has ended the response before the client has it.
+      let part: Range<Int> = rest.dropLast(Self.readBytes.afterSending).prefix(Self.sentBytesMax)
+      let sender: Connection.FileSender? =
+        part.count < Self.sentBytesMin ? nil : try await loop.run { connection.makeFileSender() }
       let (sent, bytes): (Int, [UInt8]) = try await runBlocking(on: loop) { [file, rest] in
-        let sent: Int = try sender?(file.checkedDescriptor(), rest.prefix(Self.sentBytesMax)) ?? 0
-        let count: Int = sender == nil ? Self.readBytes.instead : Self.readBytes.afterSending
+        let sent: Int = try sender?(file.checkedDescriptor(), part) ?? 0
+        let count: Int = sent == 0 ? Self.readBytes.instead : Self.readBytes.afterSending
         return (sent, try file.read(rest.dropFirst(sent).prefix(count)))
       }
       try await loop.run { core.noteSent(number, count: sent) }
       try await writer.write(bytes)
       rest = rest.dropFirst(sent + bytes.count)
     }
+    // `HTTPExchange.finish` has no effect on a file.
+    try await loop.run { core.finish(number) }
   }
 
   /// Writes to a connection of another server, or to a test's buffer.
@@ -73,7 +80,7 @@ private struct FileTransfer {
     }
   }
 
-  /// Thousands of downloads can fill the threads' queue, which only delays a step.
+  /// Thousands of downloads can fill the threads' queue or the timers, which only delays a step.
   private func runBlocking<Value: Sendable>(
     on loop: EventLoop, _ step: @escaping @Sendable () throws -> Value
   ) async throws -> Value {
@@ -81,7 +88,8 @@ private struct FileTransfer {
     while true {
       do {
         return try await loop.runBlocking(step)
-      } catch let error as AloftError where error.code == .inboxFull && .now < deadline {
+      } catch let error as AloftError where [.inboxFull, .timerLimit].contains(error.code) {
+        guard .now < deadline else { throw error }
         try await Task.sleep(for: .milliseconds(20))
       }
     }

@@ -22,7 +22,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     var isGet: Bool = false
     /// The task that answers has no end by itself.
     var isEndless = false
-    /// The server sends a file. As after a complete response, the handler gets no further calls.
+    /// The server sends a file. As after a complete response, the handler has no further part.
     var isFile: Bool = false
     var isVersion10 = false
     var closes = false
@@ -733,6 +733,8 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     if kind == .file { dropBody() }
     exchange.task = Task(executorPreference: eventLoop.executor, operation: body)
     if isEndless, mustEndSoon { exchange.task?.cancel() }
+    // A client may send all of its request before it reads.
+    if kind == .file { resumeBody(number) }
   }
 
   /// The handler has returned, and its task goes on to other requests. This connection's end must

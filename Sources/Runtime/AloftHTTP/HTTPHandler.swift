@@ -127,20 +127,26 @@ public struct HTTPExchange: Sendable {
       let copy: [UInt8] = Array(copying: bytes)
       return connection.postWrite(byteCount: copy.count) { unsafe write(copy.span.bytes) }
     }
-    return core.write(number, bytes, isOffer: false)
+    return core.exchange.isFile ? .closed : core.write(number, bytes, isOffer: false)
   }
 
   /// Ends the body. If fewer bytes have come than were promised, the connection is reset, so that
   /// nobody takes the answer for whole.
   public func finish() {
-    if connection.beginDirectCall(endsOutput: true) { return core.finish(number) }
-    connection.postControl { finish() }
+    guard connection.beginDirectCall(endsOutput: true) else {
+      connection.postControl { finish() }
+      return
+    }
+    if !core.exchange.isFile { core.finish(number) }
   }
 
   /// Gives up an answer that has begun: the connection is reset.
   public func abort() {
-    if connection.beginDirectCall() { return core.abort(number) }
-    connection.postControl { abort() }
+    guard connection.beginDirectCall() else {
+      connection.postControl { abort() }
+      return
+    }
+    if !core.exchange.isFile { core.abort(number) }
   }
 
   /// Stops receiving the body, so that the client's sends come to a stop by and by.

@@ -66,9 +66,9 @@ final class LoopShare: @unchecked Sendable {
     clear(&payload)
   }
 
-  /// Whether a buffer is large, and far larger than its message needs.
-  static func isOversized(_ buffer: [UInt8], for count: Int) -> Bool {
-    buffer.capacity > keptBytesMax && buffer.capacity / 4 > count
+  /// Whether a buffer is large, and far larger than the bytes that have arrived would make it.
+  static func isOversized(_ buffer: [UInt8]) -> Bool {
+    buffer.capacity > keptBytesMax && buffer.capacity / 32 > buffer.count
   }
 
   func clearCompressed() { clear(&compressed) }

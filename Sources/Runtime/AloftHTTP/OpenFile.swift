@@ -2,11 +2,14 @@ public import Aloft
 package import AloftSystem
 
 /// A regular file that is open for reading, for `HTTPResponse.file`. Any number of responses may
-/// share it, and it is closed when the last reference goes.
+/// share it, and it is closed when the last reference goes. With `privateDescriptors`, only the
+/// loop that has opened it may send and release it.
 public final class OpenFile: Sendable {
   /// What `fstat` reported when the file was opened.
   package let status: stat
   private let descriptor: Int32
+  /// In another table, the same number means another file.
+  private let table: DescriptorTable = .current
 
   /// The number of bytes that the file had when it was opened.
   public var size: Int { status.st_size }
@@ -48,18 +51,11 @@ public final class OpenFile: Sendable {
     }
   }
 
-  deinit { if isVisible { close(descriptor) } }
-
-  /// With private descriptor tables, the same number means another file on another loop.
-  private var isVisible: Bool {
-    var found = stat()
-    return unsafe fstat(descriptor, &found) == 0 && found.st_dev == status.st_dev
-      && found.st_ino == status.st_ino
-  }
+  deinit { if table == .current { close(descriptor) } }
 
   /// The descriptor, for the calling thread.
   func checkedDescriptor() throws(AloftError) -> Int32 {
-    if isVisible { return descriptor }
+    if table == .current { return descriptor }
     throw AloftError(
       .invalidOption, "with privateDescriptors, only the loop that has opened a file can send it")
   }

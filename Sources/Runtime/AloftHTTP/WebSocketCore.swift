@@ -108,7 +108,7 @@ final class WebSocketCore: ConnectionHandler, RequestRefusing, @unchecked Sendab
     defer {
       if !parser.isWithinMessage {
         share.takeBack(payload: &parser.payload)
-      } else if LoopShare.isOversized(parser.payload, for: parser.announcedBytes), hasBorrowed {
+      } else if hasBorrowed, LoopShare.isOversized(parser.payload) {
         // A slow peer must not keep the memory of somebody else's large message.
         let begun: [UInt8] = unsafe .init(copying: parser.payload.span.bytes)
         share.takeBack(payload: &parser.payload)

@@ -64,9 +64,6 @@ package struct WebSocketParser: Sendable {
   /// Whether `payload` has something of a message that isn't whole.
   package var isWithinMessage: Bool { message != nil }
 
-  /// The size that the present message is known to reach.
-  package var announcedBytes: Int { payload.count + (frame?.left ?? 0) }
-
   package mutating func next(
     _ bytes: RawSpan, _ at: inout Int
   ) throws(WebSocketFault) -> Event {

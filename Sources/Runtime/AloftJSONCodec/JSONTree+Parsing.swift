@@ -34,7 +34,8 @@ extension JSONTree {
       let brackets: UInt64 = zeros(in: (word | ones &* 0x20) ^ (ones &* 0x7B))
       count &+= Int(truncatingIfNeeded: (((commas | brackets) >> 7) &* ones) >> 56)
     }
-    return count
+    // The text may be invalid, or have its commas in strings.
+    return min(count, 1 << 17)
   }
 
   /// Takes a value without parts, or the beginning of one with parts, whose first it returns.

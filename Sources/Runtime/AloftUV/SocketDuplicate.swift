@@ -17,3 +17,6 @@ package final class SocketDuplicate: Sendable {
     aloft__send_file(descriptor, file, range.lowerBound, range.count)
   }
 }
+
+/// A number that is the same for all threads that share a table of file descriptors.
+package func currentDescriptorTable() -> UInt { aloft__descriptor_table() }
