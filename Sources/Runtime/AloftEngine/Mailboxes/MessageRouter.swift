@@ -44,10 +44,27 @@ package struct MessageRouter {
   package static func send(_ block: MessageBlock, to id: MailboxID, priority: UInt8 = 1)
     -> SendResult
   {
-    let result: SendResult = trySend(block, to: id, priority: priority)
-    if result == .full, id.node == 0 { id.countRefusals() }
-    return result
+    // Both are tail calls, so this function saves no registers.
+    guard let loop = unsafe EventLoop.unretainedCurrent,
+      unsafe loop._withUnsafeGuaranteedRef({ $0.number }) == id.loop
+    else { return sendToOtherLoop(block, to: id, priority: priority) }
+    return unsafe loop._withUnsafeGuaranteedRef { $0.router.sendToOwnLoop(block, id, priority) }
   }
+
+  @inline(never)
+  private static func sendToOtherLoop(_ block: MessageBlock, to id: MailboxID, priority: UInt8)
+    -> SendResult
+  {
+    let result: SendResult? = unsafe EventLoop.unretainedCurrent?._withUnsafeGuaranteedRef {
+      $0.router.sendAway(block, to: id, priority: priority, for: id)
+    }
+    return id.counting(result ?? sendFromThread(block, to: id, priority: priority, for: id))
+  }
+
+  @inline(never)
+  private func sendToOwnLoop(_ block: MessageBlock, _ id: MailboxID, _ priority: UInt8)
+    -> SendResult
+  { id.counting(sendHere(block, to: id, priority: priority, for: id)) }
 
   /// Sends without counting a rejection. If `id` leads to another node, `target` is the recipient.
   @inline(__always)
@@ -260,6 +277,13 @@ package struct MessageRouter {
 }
 
 extension MailboxID {
+  /// Counts a rejection by a full mailbox of this process, and returns the result.
+  @inline(__always)
+  fileprivate func counting(_ result: SendResult) -> SendResult {
+    if result == .full, node == 0 { countRefusals() }
+    return result
+  }
+
   /// Sends a copy of `bytes`. Any thread may call this, and it never blocks.
   @usableFromInline
   package func send(copying bytes: UnsafeRawBufferPointer, priority: UInt8 = 1) -> SendResult {
