@@ -10,7 +10,7 @@ import sys
 import time
 import uuid
 from dataclasses import dataclass
-from urllib.parse import quote, urlencode, urlsplit
+from urllib.parse import quote, unquote, urlencode, urlsplit
 
 
 @dataclass
@@ -65,7 +65,7 @@ class Sessions:
 
 
 class Logins:
-    """A cookie has the session's ID of 32 characters, and then the user's name."""
+    """A cookie has the session's ID of 32 characters, and then the percent-encoded user name."""
 
     def __init__(self, sessions: Sessions) -> None:
         self.sessions = sessions
@@ -84,7 +84,7 @@ class Logins:
         return self.ask("DELETE", cookie) is not None
 
     def ask(self, method: str, cookie: str, part: str = "", **query: int) -> Response | None:
-        session, principal = cookie[:32], "login/" + cookie[32:]
+        session, principal = cookie[:32], "login/" + unquote(cookie[32:])
         if len(session) < 32 or len(principal.encode()) > 255:
             return None
         path = f"/v1/sessions/{quote(session, safe='')}{part}"

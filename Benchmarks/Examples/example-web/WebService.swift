@@ -23,7 +23,7 @@ struct WebService: AsyncProgram {
       let cookie: String = request.cookies["login"] ?? ""
       let (id, user) = (cookie.unicodeScalars.prefix(32), cookie.unicodeScalars.dropFirst(32))
       do {
-        let found = try await sessions.find(String(id), principal: sessions.principal(String(user)))
+        let found = try await sessions.find("\(id)", principal: sessions.principal("login/\(user)"))
         if let found { return (found.session, sessions.topic("notes/\(user)")) }
       } catch let failure as SessionFailure where failure.code == .forbidden {}
       throw HTTPError(.unauthorized, "log in first")
@@ -33,7 +33,7 @@ struct WebService: AsyncProgram {
     router.post("/login", bodyBytesMax: 200) { request in
       let user: String = try await request.form().require("user")  // Check a password here.
       let session = try await sessions.create(
-        principal: sessions.principal(user), idleTimeout: .seconds(86_400))
+        principal: sessions.principal("login/\(user)"), idleTimeout: .seconds(86_400))
       var response: HTTPResponse = .redirect(to: "/#notes")
       try await response.setCookie("login", session.text + user)
       return response

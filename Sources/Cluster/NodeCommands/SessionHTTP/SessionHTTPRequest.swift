@@ -8,6 +8,9 @@ import AloftSession
 /// that says what is allowed, and quotes nothing from the request.
 struct SessionHTTPRequest {
   static let stateBytesMax: Int = Int(SessionLimits().stateMax)
+  /// A creation must be over long before a session that its retry has made, and that was deleted at
+  /// once, is forgotten after 30 s. Otherwise it would create that session again.
+  static let creationMillisecondsMax: UInt64 = 15_000
   /// 49 days, which a session stores in 32 bits of milliseconds.
   static let idleSecondsMax: UInt64 = 49 * 86_400
   /// 100 years.
@@ -16,6 +19,7 @@ struct SessionHTTPRequest {
   let token: ClientToken
   let http: HTTPRequest
   private let query: HTTPParameters
+  private let arrival: ContinuousClock.Instant = .now
 
   /// - Parameter names: the route's own query parameters. Any other is rejected, because a misspelt
   ///   timeout would otherwise make a session that never ends.
@@ -43,10 +47,15 @@ struct SessionHTTPRequest {
 
   /// The request for the node.
   func forNode(_ action: TokenRequest.Action) throws -> TokenRequest {
-    let milliseconds: UInt64 = try number("timeout-ms", 1...60_000) ?? 10_000
+    var limit: UInt64 = try number("timeout-ms", 1...60_000) ?? 10_000
+    if http.method == .post { limit = min(limit, Self.creationMillisecondsMax) }
+    let waited = UInt64((ContinuousClock.now - arrival) / .milliseconds(1))
+    guard waited < limit else {
+      throw HTTPError(.serviceUnavailable, "timeout-ms has passed before the body was complete")
+    }
     return try TokenRequest(
-      action, on: target(), token: token, as: query["principal"], milliseconds: UInt32(milliseconds)
-    )
+      action, on: target(), token: token, as: query["principal"],
+      milliseconds: UInt32(limit - waited))
   }
 
   private func target() throws -> TokenRequest.Target {
@@ -105,6 +114,9 @@ struct SessionHTTPRequest {
     guard http.fields["if-none-match"] == nil, !isCreation || http.fields["if-match"] == nil else {
       throw HTTPError(
         .badRequest, "only If-Match is supported, and not by POST, which never replaces a session")
+    }
+    guard http.fields["content-range"] == nil else {
+      throw HTTPError(.badRequest, "Content-Range isn't supported: send the whole state")
     }
     return .write(operation, expected: expectedVersion, key: try idempotencyKey())
   }

@@ -9,6 +9,7 @@ import AloftSession
 /// The routes that docs/reference/sessions.openapi.yaml describes.
 struct SessionRoutes: Sendable {
   private let place: NodePlace
+  private let uploads: UploadBudget = .init()
 
   init(_ place: NodePlace) { self.place = place }
 
@@ -83,8 +84,9 @@ struct SessionRoutes: Sendable {
 
   /// Reads the body. A client without a valid token can't make the node keep one in memory.
   private func state(of request: SessionHTTPRequest) async throws -> [UInt8] {
-    if request.http.head.framing != .none { try await node().authenticate(request.token) }
-    return try await request.http.body.collect(upTo: SessionHTTPRequest.stateBytesMax)
+    if request.http.head.framing == .none { return [] }
+    try await node().authenticate(request.token)
+    return try await uploads.collect(request.http, for: request.token.principal)
   }
 
   /// Returns the answer if the request was done.
@@ -118,7 +120,8 @@ struct SessionRoutes: Sendable {
       case .forbidden: .forbidden
       case .exists: outcome.reason == nil ? .conflict : .unprocessableContent
       case .tooLarge: .contentTooLarge
-      case .weaker, .notFields, .badTransition, .badNumber, .malformed: .unprocessableContent
+      case .weaker: request.method == .post ? .unprocessableContent : .serviceUnavailable
+      case .notFields, .badTransition, .badNumber, .malformed: .unprocessableContent
       case .principalFull, .storeFull, .outboxFull, .attachmentsFull: HTTPStatus(507)
       case .busy, .moved, .notReady, .notAccepting, .behind: .serviceUnavailable
       case .uncertain: HTTPStatus(504)
