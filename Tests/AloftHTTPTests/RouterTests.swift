@@ -112,6 +112,34 @@ extension HTTPRouter {
     #expect(try await router.ask(.get, "/users") == "200 root(error)")
   }
 
+  @Test("No wider route answers below the prefix of a group with middleware")
+  func fence() async throws {
+    let router: HTTPRouter = Self.router([(.get, "/*"), (.get, "/admin/login")])
+    let admin: HTTPRouter = router.group("/admin").add { request, next in
+      request.fields["x-user"] == nil ? .text("who?", .unauthorized) : try await next(request)
+    }
+    admin.post("/users") { _ in .text("added") }
+    for path in ["/admin", "/admin/", "/admin/index.html", "/%61dmin/a/b", "/admin/users"] {
+      #expect(try await router.ask(.get, path) == "401 who?", "\(path)")
+    }
+    #expect(try await router.ask(.get, "/admin/login") == "200 /admin/login")
+    #expect(try await router.ask(.get, "/administration").hasPrefix("200 /*"))
+    #expect(
+      try await router.ask(.get, "/admin/users", ["x-user": "a"])
+        == "405 this path takes only POST\n")
+  }
+
+  @Test("Both a middleware and the handler can read a form")
+  func formReadTwice() async throws {
+    let router: HTTPRouter = HTTPRouter().add { request, next in
+      _ = try await request.form().require("token")
+      return try await next(request)
+    }
+    router.post("/") { .text(try await $0.form().require("name")) }
+    let fields: HTTPFields = ["content-type": "application/x-www-form-urlencoded"]
+    #expect(try await router.ask(.post, "/", fields, body: "token=1&name=ada") == "200 ada")
+  }
+
   @Test(
     "A route's limit replaces the server's for that route alone",
     arguments: [("/small", 4), ("/usual", 10), ("/large", 20)], [false, true])

@@ -16,7 +16,7 @@ extension HTTPRequest {
     let given: String = mediaType
     guard given == "application/json" || given.hasPrefix("application/") && given.hasSuffix("+json")
     else { throw HTTPError(.unsupportedMediaType, "the content-type must be application/json") }
-    let bytes: [UInt8] = try await body.collect(upTo: decodedBytesMax)
+    let bytes: [UInt8] = try await body.collectAndKeep(upTo: decodedBytesMax)
     do {
       return try JSONTree(parsing: bytes, in: 0..<bytes.count).value(type)
     } catch let fault as JSONFault {

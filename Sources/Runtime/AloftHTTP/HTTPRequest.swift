@@ -51,6 +51,7 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   /// The announced bytes that haven't arrived; 0 if the length isn't known.
   fileprivate var awaitedBytes: Int = 0
   private let isLast = Atomic(false)
+  private let kept: Mutex<[UInt8]?> = .init(nil)
   /// Of a request that takes the server's shortcut once all of this has arrived.
   fileprivate var waitingHead: HTTPRequestHead?
   /// For such a request, which has no task to cancel: called on the loop when its client has gone.
@@ -86,6 +87,14 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
       }
       if all.isEmpty { all = part } else { all += part }
     }
+    return all
+  }
+
+  /// Collects the body, and keeps it, so that both a middleware and a handler can decode it.
+  package func collectAndKeep(upTo max: Int) async throws -> [UInt8] {
+    if let all: [UInt8] = kept.withLock({ $0 }) { return all }
+    let all: [UInt8] = try await collect(upTo: max)
+    if !all.isEmpty { kept.withLock { $0 = all } }
     return all
   }
 

@@ -108,7 +108,9 @@ package struct FileFolder: Sendable {
     -> HTTPResponse
   {
     let (changed, now): (timespec, Int) = (file.status.st_mtim, time(nil))
-    let numbers: [Int] = [changed.tv_sec, changed.tv_nsec, file.size]
+    // A reproducible build gives all releases of a file one modification time, but nobody can set
+    // the time of its last status change.
+    let numbers: [Int] = [file.status.st_ctim.tv_sec, file.status.st_ctim.tv_nsec, file.size]
     let tag: String = "\"" + numbers.map { String($0, radix: 16) }.joined(separator: "-") + "\""
     // A modification time must not lie after the response's date (RFC 9110, 8.8.2.1).
     let modified: Int = max(0, min(changed.tv_sec, now))

@@ -37,7 +37,7 @@ extension HTTPRequest {
     guard mediaType == type else {
       throw HTTPError(.unsupportedMediaType, "the content-type must be \(type)")
     }
-    let bytes: [UInt8] = try await body.collect(upTo: decodedBytesMax)
+    let bytes: [UInt8] = try await body.collectAndKeep(upTo: decodedBytesMax)
     guard bytes.count(where: { $0 == UInt8(ascii: "&") }) < Self.formFieldsMax else {
       throw HTTPError(.contentTooLarge, "the form has more than \(Self.formFieldsMax) fields")
     }

@@ -54,6 +54,11 @@ extension HTTPResponse {
     try require(path.hasPrefix("/"), "the path must begin with a slash")
     try require(domain.map(HTTPFields.isName) ?? true, "the domain must be a host name")
     try require(secure || sameSite != .none, "browsers drop SameSite=None unless it is secure")
+    try require(
+      secure || !name.lowercased().hasPrefix("__secure-"), "this name needs a secure cookie")
+    try require(
+      secure && path == "/" && domain == nil || !name.lowercased().hasPrefix("__host-"),
+      "this name needs a secure cookie with the path / and no domain")
     var line: String = "\(name)=\(encoded); Path=\(URLEncoding.encode(path, reserved: ";"))"
     if let domain { line += "; Domain=\(domain)" }
     if let maxAge { line += "; Max-Age=\(max(maxAge.components.seconds, maxAge > .zero ? 1 : 0))" }
@@ -65,8 +70,10 @@ extension HTTPResponse {
   /// Makes the browser delete a cookie. The arguments must be those that it was set with.
   /// - Throws: The errors of `setCookie`.
   public mutating func removeCookie(
-    _ name: String, path: String = "/", domain: String? = nil, secure: Bool = true
+    _ name: String, path: String = "/", domain: String? = nil, sameSite: SameSite = .lax,
+    secure: Bool = true
   ) throws {
-    try setCookie(name, "", maxAge: .zero, path: path, domain: domain, secure: secure)
+    try setCookie(
+      name, "", maxAge: .zero, path: path, domain: domain, sameSite: sameSite, secure: secure)
   }
 }

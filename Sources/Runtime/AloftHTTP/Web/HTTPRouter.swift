@@ -31,6 +31,7 @@ public final class HTTPRouter: Sendable {
   private struct Group {
     /// Nil for the router itself, which is group 0.
     let parent: Int?
+    var prefix: String = ""
     var layers: [Layer] = []
     var crossOrigin: CrossOriginPolicy?
   }
@@ -125,15 +126,16 @@ public final class HTTPRouter: Sendable {
   public func group(_ prefix: String = "") -> HTTPRouter {
     var path: String = joined(prefix)
     if path.hasSuffix("/") { path.removeLast() }
-    let index: Int = change { definitions in
-      definitions.groups.append(Group(parent: groupIndex))
+    let index: Int = change { [path] definitions in
+      definitions.groups.append(Group(parent: groupIndex, prefix: path))
       return definitions.groups.count - 1
     }
     return HTTPRouter(storage, groupIndex: index, prefix: path)
   }
 
   /// Runs `middleware` around all routes of this router or group, including those that were added
-  /// before it. The first middleware is the outermost. That of the router also sees 404 and 405.
+  /// before it. The first middleware is the outermost. It also sees 404 and 405
+  /// below the prefix, and keeps less specific routes outside the group from answering there.
   @discardableResult
   public func add(middleware: @escaping Middleware) -> HTTPRouter {
     change { $0.groups[groupIndex].layers.append(Layer(middleware: middleware)) }
@@ -207,7 +209,16 @@ public final class HTTPRouter: Sendable {
         preflight: policy(index).map { policy in Route { try policy.preflight($0) } },
         respond: wrap(route.respond, in: index))
     }
-    return RouteTable(routes) { wrap($0, in: 0) }
+    var fences: [(pattern: RoutePattern, group: Int)] = []
+    for (index, group) in definitions.groups.enumerated()
+    where !group.prefix.isEmpty && (!group.layers.isEmpty || group.crossOrigin != nil) {
+      let own = RoutePattern(group.prefix)
+      fences.append((own, index))
+      if own.segments.last != .wildcard {
+        fences.append((RoutePattern(group.prefix + "/*"), index))
+      }
+    }
+    return RouteTable(routes, fences: fences, wrap: wrap)
   }
 }
 

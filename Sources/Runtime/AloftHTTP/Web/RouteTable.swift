@@ -31,23 +31,33 @@ final class RouteTable: Sendable {
   /// Answers 404 or 405.
   private let fallback: Route
 
-  /// - Parameter wrap: puts the router's own middleware around the handler of 404 and 405.
-  init(_ all: [Route], wrap: (@escaping HTTPRouter.Handler) -> HTTPRouter.Handler) {
+  /// - Parameters:
+  ///   - fences: the paths that belong to a group with middleware. A request that reaches one gets
+  ///     404 or 405 from that group, so a wider route can't serve what the middleware guards.
+  ///   - wrap: puts a group's middleware around the handler of 404 and 405.
+  init(
+    _ all: [Route], fences: [(pattern: RoutePattern, group: Int)],
+    wrap: (@escaping HTTPRouter.Handler, _ group: Int) -> HTTPRouter.Handler
+  ) {
     var tree = PathTree()
     let nodes: [Int] = all.map { tree.insert($0.pattern.segments) }
+    let fenceNodes: [Int] = fences.map { tree.insert($0.pattern.segments) }
     var routes: [[Route]] = Array(repeating: [], count: tree.nodeCount)
     for (node, route) in zip(nodes, all) { routes[node].append(route) }
+    let reject: HTTPRouter.Handler = { [tree, routes] request in
+      var allowed: Set<String> = []
+      tree.search(request.head) { node in
+        allowed.formUnion(routes[node].compactMap(\.method?.name))
+        return fenceNodes.contains(node)
+      }
+      return try Self.rejection(allowing: allowed)
+    }
+    for (node, fence) in zip(fenceNodes, fences) {
+      routes[node].append(Route(nil, fence.pattern, respond: wrap(reject, fence.group)))
+    }
     self.tree = tree
     self.routes = routes
-    fallback = Route(
-      respond: wrap { [tree, routes] request in
-        var allowed: Set<String> = []
-        tree.search(request.head) { node in
-          allowed.formUnion(routes[node].compactMap(\.method?.name))
-          return false
-        }
-        return try Self.rejection(allowing: allowed)
-      })
+    fallback = Route(respond: wrap(reject, 0))
   }
 
   /// Returns the route that answers a request.

@@ -5,8 +5,8 @@ package struct FolderPath: Hashable, Sendable {
   /// Whether the path is empty or ends with a slash, and so asks for a directory's index.
   package let isDirectory: Bool
 
-  /// Returns nil for a path that must not be served. No path is normalized, so each file has one
-  /// sequence of segments, and another spelling can't get around a more specific route.
+  /// Returns nil for a path that must not be served. No path is normalized, so a request can't
+  /// reach a directory whose name it doesn't spell out.
   /// - Parameter encoded: the path as it was sent, relative to the folder.
   package init?(_ encoded: ArraySlice<UInt8>) {
     var segments: [ArraySlice<UInt8>] = encoded.split(
