@@ -7,7 +7,7 @@ import AloftSystem
 final class LoopShare: @unchecked Sendable {
   // @unchecked: touched on its event loop alone.
   // Swift would check each access to a class's variable for exclusivity, which took a fifth of the
-  // time of a request. The codec fills these two, and calls nobody meanwhile: so they aren't
+  // time of a request. The codec fills these buffers, and calls nobody meanwhile: so they aren't
   // checked.
 
   /// The request that was last read. The next one of about its size reuses its memory, unless it
@@ -20,7 +20,7 @@ final class LoopShare: @unchecked Sendable {
   /// The WebSocket message that is being written, compressed.
   var compressed: [UInt8] = []
   /// The WebSocket message that is being read.
-  var payload: [UInt8] = []
+  @safe @exclusivity(unchecked) var payload: [UInt8] = []
   private var date: [UInt8] = []
   private var dateSecond = -1
   /// That of requests without one.

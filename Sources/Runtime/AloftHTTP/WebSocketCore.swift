@@ -12,7 +12,8 @@ final class WebSocketCore: ConnectionHandler, RequestRefusing, @unchecked Sendab
   let closeTimeoutMs: UInt32
   private var keepAlive: WebSocketKeepAlive
   private let handler: any WebSocketHandler
-  private var parser: WebSocketParser
+  /// The parser calls no handler, so its accesses can't overlap, and aren't checked.
+  @safe @exclusivity(unchecked) private var parser: WebSocketParser
   /// This side has closed: nothing follows that.
   private(set) var isClosing = false
   /// What it closes with, as long as there is no room for it.
