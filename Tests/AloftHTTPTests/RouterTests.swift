@@ -205,7 +205,7 @@ extension HTTPRouter {
     #expect(try await ask("/closed", from: app, preflight: "PUT") == "405 - - - -")
     #expect(try await ask("/api", from: app) == "401 \(app) true - origin")
     #expect(try await ask("/api", from: app, preflight: "PUT") == "204 \(app) true PUT origin")
-    #expect(try await ask("/api", from: app, preflight: "DELETE") == "405 - - - -")
+    #expect(try await ask("/api", from: app, preflight: "DELETE") == "401 \(app) true - origin")
     #expect(try await ask("/public", from: app) == "200 * - - -")
     for other in ["null", "http://app.example", app + ".other.example", app + ":8443"] {
       #expect(try await ask("/api", from: other) == "401 - - - origin")

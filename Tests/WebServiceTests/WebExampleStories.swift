@@ -75,5 +75,10 @@ import Testing
 
     _ = try third.value("logout.click()")
     for page in [second, third] { try await wait(page, until: isLoggedOut, is: "true") }
+
+    // The notes belong to the user, and not to the login.
+    try await wait(third, until: "document.readyState", is: "complete")
+    _ = try third.value("login.elements.user.value = 'Zoë; <b>', login.requestSubmit()")
+    try await wait(third, until: notes, is: "<i>milk</i>|eggs")
   }
 }

@@ -20,10 +20,10 @@ struct WebService: AsyncProgram {
     let runtime = try Runtime()
     let sessions: Sessions = try await runtime.join(options).sessions
     @Sendable func login(_ request: HTTPRequest) async throws -> (session: Session, notes: Topic) {
-      let cookie: String = request.cookies["login"] ?? ""
-      let (id, user) = (cookie.unicodeScalars.prefix(32), cookie.unicodeScalars.dropFirst(32))
+      let cookie: String.UnicodeScalarView = (request.cookies["login"] ?? "").unicodeScalars
+      let (id, user) = (String(cookie.prefix(32)), String(cookie.dropFirst(32)))
       do {
-        let found = try await sessions.find("\(id)", principal: sessions.principal("login/\(user)"))
+        let found = try await sessions.find(id, principal: sessions.principal("login/\(user)"))
         if let found { return (found.session, sessions.topic("notes/\(user)")) }
       } catch let failure as SessionFailure where failure.code == .forbidden {}
       throw HTTPError(.unauthorized, "log in first")
