@@ -70,6 +70,8 @@ struct ManyLoopsTests {
       scene.mailbox(script, MailboxLimits(capacity: 1), on: scene.loops[$0 % 3])
     }
     for id in ids { try Self.withGroup { try names.join($0, .mailbox(id.rawValue)) } }
+    // Each join has queued a job, and together they fill the inboxes.
+    scene.run(5)
     scene.on(scene.loops[1]) { scene.loops[1].mailboxes.suspend(ids[1]) }
     #expect(send(0, to: ids[1]) == .accepted)
     scene.run(5)
