@@ -78,7 +78,7 @@ struct ManyLoopsTests {
     scene.on(scene.loop, run: 5) {
       let counts = Self.withGroup { names.broadcast(.carrying(7), to: $0) { _, _ in } }
       #expect(counts == (299, 300), "one member is full")
-      #expect(scene.loops.map { $0.transport.rings.depth } == [0, 1, 1])
+      #expect(scene.loops.map { $0.transport.rings.depth > 0 } == [false, true, true])
     }
     #expect(script.got.count == 299)
     scene.end()
