@@ -7,7 +7,10 @@ import Synchronization
 /// are. Places in the mailboxes among them are taken already.
 final class Parcel: @unchecked Sendable {
   // @unchecked: filled by the thread that sends it, then read by the one that delivers it.
-  private let message: Message
+  /// The delivering loop releases it. The sender may hold the parcel's last reference, and
+  /// ThreadSanitizer doesn't see the order that Swift's reference counts give.
+  private var message: Message?
+  private let byteCount: Int
   private let priority: UInt8
   private let isBroadcast: Bool
   private let tally: BroadcastTally?
@@ -23,7 +26,8 @@ final class Parcel: @unchecked Sendable {
     _ message: consuming Message, priority: UInt8, tally: BroadcastTally?, isBroadcast: Bool = true
   ) {
     self.isBroadcast = isBroadcast
-    self.message = message
+    byteCount = message.block.byteCount
+    self.message = consume message
     self.priority = priority
     self.tally = tally
   }
@@ -41,7 +45,7 @@ final class Parcel: @unchecked Sendable {
     while done < targets.count {
       let target = targets[done]
       done += 1
-      let block = message.share().take()
+      let block = message!.share().take()
       if target.isMailbox {
         let id = MailboxID(rawValue: target.rawValue)
         if loop.delivery.deliver(block, to: id, priority) { reached += 1 }
@@ -52,6 +56,7 @@ final class Parcel: @unchecked Sendable {
       }
       if loop.scheduler.isTimeUp(after: 1), done < targets.count { return false }
     }
+    message = nil
     tally?.add(reached: reached)
     return true
   }
@@ -93,8 +98,7 @@ final class Parcel: @unchecked Sendable {
     let buffer: SendBuffers.Buffer? = unsafe buffers?.find(loop.number)
     let isSent: Bool? = unsafe buffer.flatMap { unsafe buffers?.tryAppend(item, $0) }
     if isSent ?? loop.transport.trySendShared(item) { return .accepted }
-    let bytes: Int = message.block.byteCount
-    charge = loop.backlog.charge(messageBytes: bytes, to: &targets, atMs: loop.nowMs)
+    charge = loop.backlog.charge(messageBytes: byteCount, to: &targets, atMs: loop.nowMs)
     if charge == nil {
       guard targets.contains(where: \.isMailbox) else {
         _ = Parcel.take(item)
