@@ -207,10 +207,8 @@ uintptr_t aloft__descriptor_table(void) {
   pthread_rwlock_rdlock(&lock);
   descriptor_table *table = current_table();
   pthread_rwlock_unlock(&lock);
-  return (uintptr_t)table;
+  return table == &of_process ? 0 : (uintptr_t)table;
 }
-
-int aloft__has_private_descriptors(void) { return of_thread != NULL; }
 
 void aloft__forget_private_descriptors(void) {
   descriptor_table *table = of_thread;

@@ -157,8 +157,6 @@ int aloft__duplicate(int descriptor, int floor);
 // Both ignore a negative number. Any descriptor may be closed, owned or not.
 void aloft__own(int descriptor);
 void aloft__close(int descriptor);
-// Whether the calling loop has a table of its own.
-int aloft__has_private_descriptors(void);
 // On a thread with a table of its own, which is about to end.
 void aloft__forget_private_descriptors(void);
 

@@ -8,7 +8,7 @@
 int aloft__connection_duplicate(aloft__loop *loop, uint32_t slot) {
   connection *c = slot_at(loop, slot);
   if (c->state != SLOT_OPEN) return -ENOTCONN;
-  if (aloft__has_private_descriptors()) return -EBADF;
+  if (aloft__descriptor_table() != 0) return -EBADF;
   int descriptor = aloft__duplicate(descriptor_of(c), 3);
   return descriptor >= 0 ? descriptor : -errno;
 }

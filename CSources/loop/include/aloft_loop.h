@@ -176,7 +176,7 @@ int64_t aloft__connection_taken(aloft__loop *loop, uint32_t slot);
 int aloft__connection_unsent(aloft__loop *loop, uint32_t slot);
 int aloft__connection_has_unread(aloft__loop *loop, uint32_t slot);
 
-// Any thread: a number that is the same for all threads that share its descriptor table.
+// Any thread: a number that identifies its descriptor table, which is 0 for that of the process.
 uintptr_t aloft__descriptor_table(void);
 // Another descriptor of an open connection's socket, which any thread may use, or a negative errno
 // value. A loop with a private descriptor table has none to give.

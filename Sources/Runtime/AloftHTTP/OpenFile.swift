@@ -80,7 +80,7 @@ public final class OpenFile: Sendable {
     return bytes
   }
 
-  private static func error(_ code: Int32, _ text: String) -> AloftError {
+  static func error(_ code: Int32, _ text: String) -> AloftError {
     AloftError(.system, errno: code, "\(text): \(unsafe String(cString: strerror(code)))")
   }
 }

@@ -226,13 +226,9 @@ package struct WebSocketParser: Sendable {
     guard WebSocketFrame.canSend(code) else {
       throw .violation("close code \(code) can't be sent")
     }
-    guard Self.isText(control) else {
+    guard control.span.validUTF8Prefix.count == control.count else {
       throw WebSocketFault(1007, "a close reason is not correct UTF-8")
     }
     return .close(code)
-  }
-
-  private static func isText(_ bytes: [UInt8]) -> Bool {
-    (try? UTF8Span(validating: bytes.span)) != nil
   }
 }

@@ -2,6 +2,7 @@ import Aloft
 import AloftEngine
 import AloftHTTP
 import AloftHTTPCodec
+import AloftSystem
 public import CAloft
 
 // `aloft_http.h` documents these functions.
@@ -71,7 +72,5 @@ private func readHead(_ source: UnsafePointer<aloft_http_request>?) throws -> HT
 /// Copies a C string, which needn't be UTF-8. NULL counts as empty.
 private func bytes(of text: UnsafePointer<CChar>?) -> ArraySlice<UInt8> {
   guard let text = unsafe text else { return [] }
-  var count: Int = 0
-  while unsafe text[count] != 0 { count += 1 }
-  return unsafe ArraySlice(UnsafeRawBufferPointer(start: text, count: count))
+  return unsafe ArraySlice(UnsafeRawBufferPointer(start: text, count: strlen(text)))
 }

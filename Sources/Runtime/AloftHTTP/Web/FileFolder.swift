@@ -139,7 +139,7 @@ package struct FileFolder: Sendable {
 
   fileprivate func openRoot() throws -> Int32 {
     let descriptor: Int32 = unsafe Glibc.open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    guard descriptor >= 0 else { throw failure(errno, opening: "the folder") }
+    guard descriptor >= 0 else { throw OpenFile.error(errno, "can't open the folder \(root)") }
     return descriptor
   }
 
@@ -154,16 +154,10 @@ package struct FileFolder: Sendable {
       close(current)
       guard next >= 0 else {
         let isAbsent: Bool = [ENOENT, ENOTDIR, ELOOP, ENAMETOOLONG, EACCES, ENXIO].contains(code)
-        throw isAbsent ? HTTPError.notFound : failure(code, opening: "a file of")
+        throw isAbsent ? HTTPError.notFound : OpenFile.error(code, "can't open a file of \(root)")
       }
       current = next
     }
     return current
-  }
-
-  private func failure(_ code: Int32, opening subject: String) -> AloftError {
-    AloftError(
-      .system, errno: code,
-      "can't open \(subject) \(root): \(unsafe String(cString: strerror(code)))")
   }
 }
