@@ -23,6 +23,7 @@ struct ImportTests {
   private static let gateway: Set<String> = tools.union([
     "AloftNode", "AloftNodeMCP", "NodeCommands", "AloftTLS", "ArgumentParser",
     "AloftFigures", "AloftOperations", "CAloftLoop", "UnixSignals", "AloftJWT", "CCurl",
+    "AloftHTTPCodec",
   ])
   private static let nodeProgram: Set<String> = system.union(nodeParts).union([
     "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",

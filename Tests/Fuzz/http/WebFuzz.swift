@@ -13,7 +13,11 @@ enum WebFuzz {
   static func check(_ input: [UInt8], size: Int) {
     let lines: [ArraySlice<UInt8>] = input.split(separator: 10, omittingEmptySubsequences: false)
     let text = String(decoding: lines[0], as: UTF8.self)
-    let encoded: String = URLEncoding.encode(text, reserved: "%&+=")
+    let encoded: String = text.utf8.map { byte in
+      let isPlain: Bool = (0x21...0x7E).contains(byte) && !"%&+=".utf8.contains(byte)
+      let escape: String = (byte < 16 ? "%0" : "%") + String(byte, radix: 16)
+      return isPlain ? String(Unicode.Scalar(byte)) : escape
+    }.joined()
     let pairs: [(name: String, value: String)] = URLEncoding.pairs(Array("a=\(encoded)".utf8)[...])
     precondition(pairs.count == 1 && pairs[0].value == text, "encoding isn't reversible")
     _ = URLEncoding.pairs(lines[0])

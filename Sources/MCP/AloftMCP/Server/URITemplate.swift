@@ -1,3 +1,5 @@
+internal import AloftHTTPCodec
+
 /// A template of addresses (RFC 6570), read backwards: from an address to its variables' values.
 package struct URITemplate: Sendable {
   private struct Variable: Sendable {
@@ -143,18 +145,10 @@ package struct URITemplate: Sendable {
 
   /// Without percent encoding; nil if that is broken.
   static func decode(_ text: Substring) -> String? {
-    var bytes: [UInt8] = []
-    var rest: Substring.UTF8View = text.utf8
-    while let byte = rest.popFirst() {
-      guard byte == UInt8(ascii: "%") else {
-        bytes.append(byte)
-        continue
-      }
-      guard let high = rest.popFirst().flatMap(hexDigit),
-        let low = rest.popFirst().flatMap(hexDigit)
-      else { return nil }
-      bytes.append(high << 4 | low)
-    }
+    let bytes: [UInt8] = URLEncoding.decode(ArraySlice(text.utf8))
+    // Each valid escape becomes two bytes shorter, and a broken one stays as it is.
+    let escapes: Int = text.utf8.count { $0 == UInt8(ascii: "%") }
+    guard bytes.count == text.utf8.count - 2 * escapes else { return nil }
     return String(validating: bytes, as: UTF8.self)
   }
 }

@@ -1,3 +1,4 @@
+import AloftHTTPCodec
 import AloftJWT
 import AloftMCP
 import Synchronization
@@ -85,7 +86,7 @@ enum Redaction {
 
   /// Also as a server has it that takes it from a URL.
   static func add(_ secret: some StringProtocol, isDeclared: Bool = true) {
-    let unescaped = String(decoding: JWTPrincipals.unescaped(secret) { _ in true }, as: UTF8.self)
+    let unescaped: String = URLEncoding.text(ArraySlice(secret.utf8))
     for text in [String(secret), unescaped] where text.utf8.count >= bytesMin {
       possible.withLock { addSpellings(of: text, to: &$0) }
       if isDeclared { declared.withLock { addSpellings(of: text, to: &$0) } }
@@ -178,7 +179,7 @@ enum Redaction {
     let password: Substring = rest[..<end].drop { $0 != ":" }.dropFirst()
     add(password)
     // As libcurl sends it in an Authorization header.
-    let credentials: [UInt8] = JWTPrincipals.unescaped(rest[..<end]) { _ in true }
+    let credentials: [UInt8] = URLEncoding.decode(ArraySlice(rest[..<end].utf8))
     if !password.isEmpty { add(Base64URL.encodeStandard(credentials)) }
     for piece in password.split(whereSeparator: "#/?@:".contains) { add(piece) }
   }

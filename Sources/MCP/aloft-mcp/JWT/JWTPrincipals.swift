@@ -1,3 +1,4 @@
+import AloftHTTPCodec
 import AloftJWT
 import AloftMCP
 import AloftSystem
@@ -148,26 +149,7 @@ final class JWTPrincipals: Sendable {
   /// `jwt:José`. A `%` stands for itself unless it begins the escape of a byte that needs one.
   static func canonical(_ written: String) -> String {
     guard written.hasPrefix(prefix) else { return written }
-    return escaped(unescaped(written) { !isPlain($0) })
-  }
-
-  /// Decodes the escapes, as in URLs, of the bytes that are chosen. Any other `%` stays.
-  static func unescaped(_ written: some StringProtocol, where isChosen: (UInt8) -> Bool) -> [UInt8]
-  {
-    var rest: ArraySlice<UInt8> = Array(written.utf8)[...]
-    var bytes: [UInt8] = []
-    while let next = rest.popFirst() {
-      let digits = String(decoding: rest.prefix(2), as: UTF8.self)
-      if next == UInt8(ascii: "%"), digits.count(where: \.isHexDigit) == 2,
-        let byte = UInt8(digits, radix: 16), isChosen(byte)
-      {
-        bytes.append(byte)
-        rest.removeFirst(2)
-      } else {
-        bytes.append(next)
-      }
-    }
-    return bytes
+    return escaped(URLEncoding.decode(ArraySlice(written.utf8)) { !isPlain($0) })
   }
 
   static func isPlain(_ byte: UInt8) -> Bool {

@@ -1,6 +1,7 @@
 import Aloft
 import AloftAtomics
 public import AloftHTTPCodec
+import AloftSystem
 
 extension HTTPResponse {
   /// Decides whether browsers send a cookie with requests that another site causes.
@@ -21,7 +22,7 @@ extension HTTPResponse {
   ///   - status: by default 303, which the client follows with GET.
   public static func redirect(to location: String, _ status: HTTPStatus = .seeOther) -> HTTPResponse
   {
-    HTTPResponse(status, ["location": URLEncoding.encode(location, reserved: "\"<>\\")])
+    HTTPResponse(status, ["location": percentEncode(location, reserved: "\"<>\\")])
   }
 
   /// Browsers silently drop a cookie whose name and value are longer (RFC 6265, 6.1).
@@ -46,7 +47,7 @@ extension HTTPResponse {
     func require(_ condition: Bool, _ rule: String) throws {
       if !condition { throw AloftError(.invalidOption, "cookie \(name.debugDescription): \(rule)") }
     }
-    let encoded: String = URLEncoding.encode(value, reserved: "\"%,;\\")
+    let encoded: String = percentEncode(value, reserved: "\"%,;\\")
     try require(HTTPFields.isName(name), "a name may have letters, digits and !#$%&'*+-.^_`|~")
     try require(
       name.utf8.count + encoded.utf8.count <= Self.cookieBytesMax,
@@ -59,7 +60,7 @@ extension HTTPResponse {
     try require(
       secure && path == "/" && domain == nil || !name.lowercased().hasPrefix("__host-"),
       "this name needs a secure cookie with the path / and no domain")
-    var line: String = "\(name)=\(encoded); Path=\(URLEncoding.encode(path, reserved: ";"))"
+    var line: String = "\(name)=\(encoded); Path=\(percentEncode(path, reserved: ";"))"
     if let domain { line += "; Domain=\(domain)" }
     if let maxAge { line += "; Max-Age=\(max(maxAge.components.seconds, maxAge > .zero ? 1 : 0))" }
     if secure { line += "; Secure" }
@@ -76,4 +77,9 @@ extension HTTPResponse {
     try setCookie(
       name, "", maxAge: .zero, path: path, domain: domain, sameSite: sameSite, secure: secure)
   }
+}
+
+/// Percent-encodes the bytes in `reserved`, and all that aren't visible ASCII characters.
+private func percentEncode(_ text: String, reserved: String) -> String {
+  text.utf8.percentEncoded { 0x21...0x7E ~= $0 && !reserved.utf8.contains($0) }
 }
