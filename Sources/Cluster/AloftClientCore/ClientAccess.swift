@@ -40,26 +40,25 @@ package struct ClientAccess: SessionAccess, Sendable {
   }
 
   @usableFromInline
-  package func page(
-    after last: String?, milliseconds: UInt32,
-    _ answer: @escaping (SessionOutcome, [String]) -> Void
-  ) {
-    core.page(after: last, as: principal, milliseconds: milliseconds, answer)
-  }
-
-  @usableFromInline
   package func touch(
     _ session: String, milliseconds: UInt32, _ answer: @escaping (SessionOutcome) -> Void
   ) {
-    core.touch(session, as: principal, milliseconds: milliseconds, answer)
+    core.query(session, .touch, 0, as: principal, milliseconds: milliseconds) { outcome, _ in
+      answer(outcome)
+    }
   }
 
+  /// The unacknowledged events from that number on, as `SessionView.bytes`.
   @usableFromInline
   package func events(
     _ session: String, from number: UInt64, max: UInt32, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, UInt64, [[UInt8]]) -> Void
   ) {
-    core.events(session, from: number, max: max, as: principal, milliseconds: milliseconds, answer)
+    core.query(session, .events, number, max, 1 << 20, as: principal, milliseconds: milliseconds) {
+      outcome, view in
+      guard let view else { return answer(outcome, 0, []) }
+      answer(outcome, view.firstEvent, unsafe SessionWire.events(view.bytes))
+    }
   }
 
   @usableFromInline

@@ -107,29 +107,6 @@ extension SessionClientCore {
     }
   }
 
-  @usableFromInline
-  package func touch(
-    _ session: String, as principal: String? = nil, milliseconds: UInt32, _ answer: @escaping Wrote
-  ) {
-    query(session, .touch, 0, as: principal, milliseconds: milliseconds) { outcome, _ in
-      answer(outcome)
-    }
-  }
-
-  /// The unacknowledged events from that number on, as `SessionView.bytes`.
-  @usableFromInline
-  package func events(
-    _ session: String, from number: UInt64, max: UInt32, as principal: String? = nil,
-    milliseconds: UInt32, _ answer: @escaping (SessionOutcome, UInt64, [[UInt8]]) -> Void
-  ) {
-    query(
-      session, .events, number, max, 1 << 20, as: principal, milliseconds: milliseconds
-    ) { outcome, view in
-      guard let view else { return answer(outcome, 0, []) }
-      answer(outcome, view.firstEvent, unsafe SessionWire.events(view.bytes))
-    }
-  }
-
   func query(
     _ session: String, _ query: ClientQuery, _ word: UInt64, _ countMax: UInt32 = 0,
     _ bytesMax: UInt32 = 0, as principal: String?, milliseconds: UInt32, _ answer: @escaping Viewed

@@ -5,18 +5,21 @@ public import AloftSession
 extension SessionClientCore {
   /// The number of IDs in one answer: 32 KiB.
   package static var pageMax: Int { 1_024 }
+}
 
+extension ClientAccess {
   @usableFromInline
   package func page(
-    after last: String?, as principal: String? = nil, milliseconds: UInt32,
+    after last: String?, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, [String]) -> Void
   ) {
     var body = ByteWriter()
-    body.put(UInt16(Self.pageMax))
+    body.put(UInt16(SessionClientCore.pageMax))
     body.put(raw: Array((last ?? "").utf8))
-    unsafe ask(.list, body.take(), as: principal, deadline: deadline(milliseconds), session: nil) {
+    let deadline: UInt64 = core.deadline(milliseconds)
+    unsafe core.ask(.list, body.take(), as: principal, deadline: deadline, session: nil) {
       outcome, rest in
-      unsafe Self.view(outcome, rest) { outcome, view in
+      unsafe SessionClientCore.view(outcome, rest) { outcome, view in
         guard let view else { return answer(outcome.isDone ? .init(.uncertain) : outcome, []) }
         var reader = unsafe ByteReader(view.bytes)
         var ids: [String] = []

@@ -15,9 +15,8 @@ package struct TokenRequest: Sendable {
 
   /// What a request does.
   package enum Action: Sendable {
-    case read
-    /// A read that doesn't count as use, and returns the remaining lifetime.
-    case peek
+    /// A read or a peek.
+    case query(ClientQuery)
     /// `key` is the caller's idempotency key.
     case write(SessionOperation, expected: UInt64?, key: String?)
   }
@@ -97,8 +96,7 @@ package struct TokenRequest: Sendable {
     }
     let (kind, body): (ClientFrameKind, [UInt8]?) =
       switch action {
-      case .read: (.query, ClientRequest.body(text, .read))
-      case .peek: (.query, ClientRequest.body(text, .peek))
+      case .query(let query): (.query, ClientRequest.body(text, query))
       case .write(let operation, let expected, _):
         (
           .write,

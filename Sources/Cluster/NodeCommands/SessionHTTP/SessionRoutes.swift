@@ -56,7 +56,7 @@ struct SessionRoutes: Sendable {
   @Sendable private func read(_ http: HTTPRequest) async throws -> HTTPResponse {
     let request = try SessionHTTPRequest(http, allowing: ["peek"])
     let isPeek: Bool = try request.flag("peek")
-    let answer: TokenRequest.Answer = try await ask(request, isPeek ? .peek : .read)
+    let answer: TokenRequest.Answer = try await ask(request, .query(isPeek ? .peek : .read))
     let version: UInt64 = answer.outcome.version
     guard request.expectedVersion ?? version == version else { throw Self.otherVersion }
     var fields: HTTPFields = [
