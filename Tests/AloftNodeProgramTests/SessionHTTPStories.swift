@@ -89,6 +89,18 @@ struct SessionHTTPStories {
     await runtime.shutdown(within: .seconds(1))
   }
 
+  @Test("A creation with a key is rejected while an owner could forget that key early")
+  func keyedCreationNeedsFormat() async throws {
+    let files = try NodeFiles(key: Self.key)
+    let node = try NodeProgram("a", files, seeds: [], Self.listen + ["--format-version-max", "8"])
+    let create: [String] = [
+      "-X", "POST", try #require(node.sessionURL) + "/v1/sessions?durability=durable",
+    ]
+    let token: String = try NodeProgram.token(for: "ada", files)
+    try await eventually("the node serves") { try Self.status(token, create) == "201" }
+    #expect(try Self.status(token, create + ["-H", "Idempotency-Key: \(UUID())"]) == "503")
+  }
+
   @Test("With a certificate the node serves HTTPS alone, and `reload` replaces the certificate")
   func encryption() throws {
     let files = try NodeFiles(key: Self.key)

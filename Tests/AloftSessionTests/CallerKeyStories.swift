@@ -77,6 +77,42 @@ struct CallerKeyStories {
   }
 
   @Test(
+    "A closed session keeps the key of its creation for ten minutes, also through restarts",
+    arguments: [false, true])
+  func lateCreation(isRestarted: Bool) throws {
+    let world: SessionWorld = .timed()
+    let create: SessionOperation = .create(SessionOptions(), name: [], state: [1])
+    let (id, other, key): (SessionID, SessionID, UInt64) =
+      (world.id(1), world.id(2), CreationKey.make(7))
+    let first: SessionOutcome = world.ask(id, create, callersKey: key)
+    #expect(first.code == .done && world.ask(id, .close).isDone)
+    #expect(world.ask(other, create).isDone && world.ask(other, .close, callersKey: 7).isDone)
+    if isRestarted { for node in world.nodes { try world.restart(node) } }
+
+    // The owners tick throughout, so that no outage protects the key.
+    world.sleep(ms: (Upkeep.keySecondsMax - 20) * 1_000)
+    #expect(world.nodes[0].store.find(other) == nil)
+    let late: SessionOutcome = world.ask(id, create, callersKey: key)
+    #expect(late.code == .repeated && late.version == first.version)
+    #expect(world.ask(id, .put([2])).code == .closed)
+    world.sleep(ms: 120_000)
+    #expect(world.nodes[0].store.find(id) == nil)
+    world.expectAgreement(on: try #require(id.slot))
+  }
+
+  @Test("The key of a closed session's creation outlasts many other keys", .slowInDebug)
+  func lateCreationAmongManyKeys() {
+    let world: SessionWorld = .timed(nodes: 1)
+    let create: SessionOperation = .create(SessionOptions(), name: [], state: [1])
+    #expect(world.ask(world.id(1), create, callersKey: CreationKey.make(7)).isDone)
+    #expect(Self.flood(world, world.id(1), 1..<9_000) == 8_999)
+    #expect(world.ask(world.id(1), .close).isDone)
+    world.sleep(ms: (Upkeep.keySecondsMin - 10) * 1_000)
+    #expect(world.ask(world.id(1), create, callersKey: CreationKey.make(7)).code == .uncertain)
+    #expect(world.ask(world.id(1), .put([2])).code == .closed)
+  }
+
+  @Test(
     "A repetition without a result is uncertain, and a new key without room is refused",
     .slowInDebug
   )

@@ -26,7 +26,8 @@ from harness import PATIENCE_S, member_rows, until  # noqa: E402
 from http_statuses import ADA, check_statuses, expect  # noqa: E402
 from logins import Logins, Sessions  # noqa: E402
 
-# Longer than a closed session keeps its keys. Only a run with many faults has such a freeze.
+# Longer than a closed session stays without the key of its creation. Only a run with many faults
+# has such a freeze.
 LONG_FREEZE_S = 40
 
 

@@ -92,6 +92,8 @@ package enum ClientRefusal: UInt8, Error, Hashable, Sendable, CaseIterable {
   case encryption
   /// The client doesn't read what is sent to it.
   case overrun
+  /// Only for a creation over HTTP that has an idempotency key.
+  case formatVersion
 
   /// A sentence for the operator of the client or the node.
   package var sentence: String {
@@ -107,6 +109,7 @@ package enum ClientRefusal: UInt8, Error, Hashable, Sendable, CaseIterable {
       "plain text to another machine is not allowed: give the client the authorities' certificates"
     case .encryption: "no encrypted connection could be made: check that the certificates match"
     case .overrun: "the client doesn't read its answers"
+    case .formatVersion: "a creation with a key needs format version 9: upgrade all nodes first"
     }
   }
 }

@@ -12,7 +12,6 @@ extension ClientListener {
   /// What a token grants whose secret was sent, and not proved.
   package func authenticate(_ token: ClientToken) -> Result<ClientGrant, ClientRefusal> {
     do throws(ClientRefusal) {
-      guard loop.machine.now() >= staleUntil else { throw .notReady }
       let claim: ClientGreeting = try claim(
         of: token.principal, sentTag: token.sentTag, expiry: token.expiry)
       guard ClientToken.isEqual(token.secret, claim.secret) else { throw .badToken }
@@ -35,6 +34,10 @@ extension ClientListener {
     }
     guard let sessions, let keys = sessions.keys, let id: String = request.id(at: sessions, keys)
     else { return done(.failure(.notReady)) }
+    // An owner of format version 8 would remove a closed session together with its creation's key.
+    guard !request.isKeyedCreation || sessions.owner.formatVersion >= Forms.causal else {
+      return done(.failure(.formatVersion))
+    }
     let (frame, refusal): ([UInt8], SessionOutcome?) = request.frame(for: id)
     if let refusal { return done(.success(TokenRequest.Answer(outcome: refusal))) }
 

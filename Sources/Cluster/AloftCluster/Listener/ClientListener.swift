@@ -79,17 +79,12 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   /// have been sent long ago, if this process was stopped, but not before the earlier of them.
   private(set) var ticks: (earlier: (at: UInt64, index: UInt64), last: (at: UInt64, index: UInt64))
   private var acceptedUntil: UInt64 = 0
-  /// After a pause of the process, single requests are refused until this time. They may have
-  /// waited in a socket for longer than sessions keep the keys of their retries.
-  private(set) var staleUntil: UInt64 = 0
   private var living: (epoch: Epoch, members: LivingMembers)?
   private(set) var isStopped = false
 
   static let greetingFrameMax = 512
   /// No client leaves a silent node sooner: see `ClientOptions.silenceMs`.
   static let clientStaysNs: UInt64 = 200_000_000
-  /// A longer time between two ticks counts as a pause. A closed session keeps its keys for 30 s.
-  private static let pauseNs: UInt64 = 5_000_000_000
 
   init(_ node: ClusterNode, _ options: ClientListenerOptions) throws(LinkError) {
     self.node = node
@@ -338,7 +333,6 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   func tick() {
     guard let node, !isStopped else { return }
     let now = loop.machine.now()
-    if now > ticks.last.at + Self.pauseNs { staleUntil = now + options.waitMs * 1_000_000 }
     ticks = (ticks.last, (now, node.sessions.owner.knownIndex))
     if node.core.isAccepting {
       acceptedUntil = now + options.waitMs * 1_000_000

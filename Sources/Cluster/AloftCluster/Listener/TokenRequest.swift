@@ -58,9 +58,12 @@ package struct TokenRequest: Sendable {
       // a different write from being taken for a retry.
       let nowhere = SessionID(high: 0, low: 0, slot: Slot(rawValue: 0))
       let contents = SessionRequest(id: nowhere, principal: .anyone, operation: operation)
-      storedKey = max(1, SipHash(key: (hash, 0)).short(contents.bytes))
+      let whole: UInt64 = max(1, SipHash(key: (hash, 0)).short(contents.bytes))
+      storedKey = if case .create = operation { CreationKey.make(whole) } else { whole }
     }
   }
+
+  var isKeyedCreation: Bool { if case .write(.create, _, _?) = action { true } else { false } }
 
   /// The answer when the node has taken the request, and gives no outcome.
   package var unanswered: Answer {

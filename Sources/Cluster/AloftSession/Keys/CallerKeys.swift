@@ -78,6 +78,12 @@ final class CallerKeys {
     runs.first?.seconds ?? (entries.count > keptCount ? entries[0].seconds : nil)
   }
 
+  /// The time of the latest write with a ``CreationKey``; nil if no such key is left.
+  var creationSeconds: UInt32? {
+    entries.last { $0.key >= CreationKey.lowest }?.seconds
+      ?? runs.last { $0.keys[Self.runLength - 1] >= CreationKey.lowest }?.seconds
+  }
+
   /// Whether it has dropped the key of a write that came after this entry of the log.
   func hasDropped(after index: UInt64) -> Bool {
     droppedVersion >> SessionStore.versionShift > index

@@ -69,10 +69,7 @@ extension SessionStore {
     callerKeys.add(entry, to: number, keeping: max(1, Int(records[number].keysMax)))
   }
 
-  /// Each kind of write has keys of its own. This is stored, so it must never change.
-  private func storedKey(_ head: OperationHead) -> UInt64 {
-    head.key &+ UInt64(head.kind.rawValue) &* 0x9E37_79B9_7F4A_7C15
-  }
+  private func storedKey(_ head: OperationHead) -> UInt64 { head.key &+ head.kind.keyOffset }
 
   /// 0 where no answer depends on the contents.
   private func fingerprint(
@@ -118,6 +115,9 @@ extension SessionOwner {
 }
 
 extension SessionOperationKind {
+  /// Each kind of write has keys of its own. This is stored, so it must never change.
+  var keyOffset: UInt64 { UInt64(rawValue) &* 0x9E37_79B9_7F4A_7C15 }
+
   /// Whether its body is the caller's bytes, which are the same in a request and in its entry.
   fileprivate var hasContents: Bool {
     self == .put || self == .append || self == .patch || self == .publish

@@ -29,10 +29,7 @@ extension SessionOwner {
 
   /// The time at which it ends if it isn't used, in milliseconds of the clock; nil for never.
   func end(_ number: UInt32) -> UInt64? {
-    if store.records[number].phase == .closed {
-      if store.retired.contains(number) { return localTime(store.records[number].deadline) }
-      return store.records[number].activeAt + limits.closedRetentionMs
-    }
+    if store.records[number].phase == .closed { return Upkeep.removalTime(of: number, at: self) }
     guard store.records[number].idleMs != 0 else { return lifeEnd(number) }
     return min(localTime(idleEnd(number)), lifeEnd(number) ?? .max)
   }

@@ -192,6 +192,18 @@ package final class Upkeep {
     return UInt32(clamping: (owner.clusterNowMs / 1_000).saturatingMinus(seconds))
   }
 
+  /// When a closed session is removed, by the owner's clock. The key of its creation lasts as long
+  /// as in an open session, because a late copy of that creation would otherwise reopen it.
+  static func removalTime(of number: UInt32, at owner: SessionOwner) -> UInt64 {
+    let store: SessionStore = owner.store
+    if store.retired.contains(number) { return owner.localTime(store.records[number].deadline) }
+    let usual: UInt64 = store.records[number].activeAt + owner.limits.closedRetentionMs
+    guard let seconds: UInt32 = store.callerKeys[number]?.creationSeconds else { return usual }
+    if keyCutoff(at: owner) == 0 { return owner.nowMs + returnMs }
+    let keyEnd: UInt64 = owner.localTime((UInt64(seconds) + 1 + keySecondsMax) * 1_000)
+    return max(usual, keyEnd, owner.handover(number).upperBound + returnMs)
+  }
+
   private func ageEvents(at owner: SessionOwner) {
     let store: SessionStore = owner.store
     let now: UInt64 = owner.clusterNowMs / 1_000

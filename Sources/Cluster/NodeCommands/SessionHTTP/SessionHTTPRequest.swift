@@ -8,9 +8,6 @@ import AloftSession
 /// that says what is allowed, and quotes nothing from the request.
 struct SessionHTTPRequest {
   static let stateBytesMax: Int = Int(SessionLimits().stateMax)
-  /// A creation must be over long before a session that its retry has made, and that was deleted at
-  /// once, is forgotten after 30 s. Otherwise it would create that session again.
-  static let creationMillisecondsMax: UInt64 = 15_000
   /// 49 days, which a session stores in 32 bits of milliseconds.
   static let idleSecondsMax: UInt64 = 49 * 86_400
   /// 100 years.
@@ -47,8 +44,7 @@ struct SessionHTTPRequest {
 
   /// The request for the node.
   func forNode(_ action: TokenRequest.Action) throws -> TokenRequest {
-    var limit: UInt64 = try number("timeout-ms", 1...60_000) ?? 10_000
-    if http.method == .post { limit = min(limit, Self.creationMillisecondsMax) }
+    let limit: UInt64 = try number("timeout-ms", 1...60_000) ?? 10_000
     let waited = UInt64((ContinuousClock.now - arrival) / .milliseconds(1))
     guard waited < limit else {
       throw HTTPError(.serviceUnavailable, "timeout-ms has passed before the body was complete")
