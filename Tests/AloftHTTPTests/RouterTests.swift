@@ -140,6 +140,18 @@ extension HTTPRouter {
     #expect(try await router.ask(.post, "/", fields, body: "token=1&name=ada") == "200 ada")
   }
 
+  @Test("A form that is too large fails at each reading, and its rest isn't decoded")
+  func formTooLargeTwice() async throws {
+    let router: HTTPRouter = HTTPRouter().add { request, next in
+      _ = try? await request.form()
+      return try await next(request)
+    }
+    router.post("/") { .text(try await $0.form()["role"] ?? "no role") }
+    let body: String = "a=" + String(repeating: "x", count: 3 << 19) + "&role=admin"
+    let type: String = "application/x-www-form-urlencoded"
+    #expect(try await router.ask(.post, "/", ["content-type": type], body: body).hasPrefix("413"))
+  }
+
   @Test(
     "A route's limit replaces the server's for that route alone",
     arguments: [("/small", 4), ("/usual", 10), ("/large", 20)], [false, true])

@@ -51,7 +51,7 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   /// The announced bytes that haven't arrived; 0 if the length isn't known.
   fileprivate var awaitedBytes: Int = 0
   private let isLast = Atomic(false)
-  private let kept: Mutex<[UInt8]?> = .init(nil)
+  private let kept: Mutex<Result<[UInt8], any Error>?> = .init(nil)
   /// Of a request that takes the server's shortcut once all of this has arrived.
   fileprivate var waitingHead: HTTPRequestHead?
   /// For such a request, which has no task to cancel: called on the loop when its client has gone.
@@ -91,11 +91,17 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   }
 
   /// Collects the body, and keeps it, so that both a middleware and a handler can decode it.
+  /// A failure is kept, too, because it has consumed the beginning of the body.
   package func collectAndKeep(upTo max: Int) async throws -> [UInt8] {
-    if let all: [UInt8] = kept.withLock({ $0 }) { return all }
-    let all: [UInt8] = try await collect(upTo: max)
-    if !all.isEmpty { kept.withLock { $0 = all } }
-    return all
+    if let result: Result<[UInt8], any Error> = kept.withLock({ $0 }) { return try result.get() }
+    do {
+      let all: [UInt8] = try await collect(upTo: max)
+      if !all.isEmpty { kept.withLock { $0 = .success(all) } }
+      return all
+    } catch {
+      kept.withLock { $0 = .failure(error) }
+      throw error
+    }
   }
 
   /// All of it, if it has arrived and needs no waiting, as most short ones.
