@@ -106,6 +106,8 @@ def check_rejections(ask: Checker, foreign_token: str) -> None:
     ask(414, "POST names/" + "x" * 256)
     ask(404, "GET sessions/" + "A" * 32)
     ask(405, "GET sessions")
+    for line in ("GET v1/sessions/" + "A" * 32, "DELETE session/any", "PUT names/any/life"):
+        expect(b"no such route" in ask(400, line).body, "a wrong path has another sentence")
     # The name of an entity's session has these bytes, and that of a topic has this prefix.
     ask(400, "POST names/%FFcart%FFada")
     for method in ("GET", "PUT", "DELETE"):

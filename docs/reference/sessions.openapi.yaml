@@ -5,6 +5,7 @@ info:
   description: >-
     The routes of `aloft-node run --session-http-listen`. Any node answers for any session.
     docs/guides/SESSIONS-HTTP.md explains tokens, retries and limits.
+    A path that isn't listed here gets 400, so 404 always means that a session is absent.
 servers:
   - url: http://127.0.0.1:7180
 security:
@@ -351,7 +352,9 @@ components:
     IdempotencyKey:
       name: Idempotency-Key
       in: header
-      description: A new random value for each write, and the same one for its retries.
+      description: >-
+        A new random value for each write, and the same one for its retries. A key is valid for at least two minutes
+        after its write. That of a POST stays valid when its session is deleted, and needs format version 9.
       schema: {type: string, minLength: 16, maxLength: 255, pattern: '^[!-~]+$'}
   requestBodies:
     State:
@@ -378,7 +381,7 @@ components:
     Deleted:
       description: The session has ended.
     Invalid:
-      description: The request is invalid. That includes unknown and repeated query parameters.
+      description: The request is invalid. That includes unknown paths, and unknown and repeated query parameters.
       content: {text/plain: {schema: {type: string}}}
     Unauthorized:
       description: The token is missing, invalid or expired.
@@ -389,7 +392,7 @@ components:
       description: The token doesn't cover the principal.
       content: {text/plain: {schema: {type: string}}}
     NotFound:
-      description: There is no such session, it has ended, or it is another principal's.
+      description: There is no such session, it has ended, or it is another principal's. An unknown path gets 400 instead.
       content: {text/plain: {schema: {type: string}}}
     Exists:
       description: The name is taken, or this request has created its session too long ago to be retried.

@@ -105,6 +105,10 @@ struct SessionRoutes: Sendable {
     HTTPStatus(412),
     "the session has another ETag than If-Match: read it again, and keep the quotation marks")
 
+  /// A client takes 404 for a session that has ended, so a wrong path has another status.
+  private static let unknownRoute: HTTPError = .init(
+    .badRequest, "there is no such route: paths begin with /v1/sessions or /v1/names")
+
   private static func error(_ outcome: SessionOutcome, _ request: HTTPRequest) -> HTTPError {
     if outcome.code == .conflict { return otherVersion }
     var outcome: SessionOutcome = outcome
@@ -138,7 +142,7 @@ struct SessionRoutes: Sendable {
     do {
       response = try await next(request)
     } catch let error as HTTPError {
-      response = HTTPResponse(error)
+      response = HTTPResponse(error == .notFound ? unknownRoute : error)
     } catch let refusal as ClientRefusal {
       let isDenied: Bool = refusal == .badToken || refusal == .expired
       response = HTTPResponse(

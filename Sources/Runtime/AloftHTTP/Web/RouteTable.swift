@@ -1,4 +1,4 @@
-import AloftHTTPCodec
+package import AloftHTTPCodec
 
 /// A route as it is served, with its middleware around its handler.
 final class Route: Sendable {
@@ -94,5 +94,5 @@ final class RouteTable: Sendable {
 }
 
 extension HTTPError {
-  static let notFound: HTTPError = .init(.notFound, "there is nothing at this path")
+  package static let notFound: HTTPError = .init(.notFound, "there is nothing at this path")
 }
