@@ -68,6 +68,16 @@ import Testing
     _ = try first.value("add.elements.text.value = '<i>milk</i>', add.requestSubmit()")
     for page in [first, second] { try await wait(page, until: notes, is: "<i>milk</i>") }
 
+    for key in ["", String(repeating: "k", count: 256)] {
+      _ = try first.value(
+        """
+        fetch('/api/notes?key=\(key)', {
+          method: 'POST', headers: {'content-type': 'application/json'}, body: '{"text": "no"}'
+        }).then(response => window.rejection = '\(key.count) ' + response.status), true
+        """)
+      try await wait(first, until: "window.rejection", is: "\(key.count) 400")
+    }
+
     kill(nodes[0].processIdentifier, SIGKILL)
     let third: Browser.Page = try browser.open("http://127.0.0.1:\(ports[2])/#notes")
     _ = try third.value("add.elements.text.value = 'eggs', add.requestSubmit()")

@@ -9,7 +9,6 @@ import AloftNodeJSON
 @main
 struct WebService: AsyncProgram {
   struct Note: Codable { var text: String }
-
   static func run() async throws {
     let ports: [UInt16] = CommandLine.arguments.dropFirst(2).compactMap { UInt16($0) }
     guard ports.count >= 2 else { return print("usage: example-web FOLDER HTTP-PORT PORT [SEED]") }
@@ -28,9 +27,9 @@ struct WebService: AsyncProgram {
       } catch let failure as SessionFailure where failure.code == .forbidden {}
       throw HTTPError(.unauthorized, "log in first")
     }
-    let router = HTTPRouter()
-    try router.files(from: CommandLine.arguments[1])
-    router.post("/login", bodyBytesMax: 200) { request in
+    let app = HTTPRouter()
+    try app.files(from: CommandLine.arguments[1])
+    app.post("/login", bodyBytesMax: 200) { request in
       let user: String = try await request.form().require("user")  // Check a password here.
       let session = try await sessions.create(
         principal: sessions.principal("login/\(user)"), idleTimeout: .seconds(86_400))
@@ -38,10 +37,12 @@ struct WebService: AsyncProgram {
       try await response.setCookie("login", session.text + user)
       return response
     }
-    let api: HTTPRouter = router.group("/api").allowOrigins(["https://app.example"])
+    let api: HTTPRouter = app.group("/api").allowOrigins(["https://app.example"])
     api.post("/notes", bodyBytesMax: 2_048) { request in
       let (notes, note) = try await (login(request).notes, request.decode(as: Note.self))
-      try await notes.publish(json: note, key: request.queryParameters["key"])
+      let key: String? = request.queryParameters["key"]
+      guard 1...255 ~= key?.utf8.count ?? 1 else { throw HTTPError(.badRequest, "invalid 'key'") }
+      try await notes.publish(json: note, key: key)
       return try .json(note, .created)
     }
     api.get("/feed") { request in
@@ -52,8 +53,7 @@ struct WebService: AsyncProgram {
       try await login(request).session.close()
       return HTTPResponse(.noContent)
     }
-    let server = HTTPServer(router: router)
-    _ = try await runtime.listen(on: SocketAddress("127.0.0.1", ports[0]), handler: server)
+    _ = try await runtime.listen(on: .init("127.0.0.1", ports[0]), handler: HTTPServer(router: app))
     await ShutdownSignal.wait()
     await runtime.shutdown(within: .seconds(5))
   }
