@@ -1,5 +1,8 @@
 import Aloft
+import AloftClientCore
+import AloftCluster
 import AloftNode
+import AloftSession
 import AloftSessionClient
 import Foundation
 import NodeSupport
@@ -99,6 +102,34 @@ struct SessionHTTPStories {
     let token: String = try NodeProgram.token(for: "ada", files)
     try await eventually("the node serves") { try Self.status(token, create) == "201" }
     #expect(try Self.status(token, create + ["-H", "Idempotency-Key: \(UUID())"]) == "503")
+  }
+
+  @Test("A request whose token was authenticated before its upload isn't authenticated again")
+  func authenticatedOnce() async throws {
+    let files = try NodeFiles(key: Self.key)
+    var options = NodeOptions(name: "a", keys: [Array(Self.key.utf8)], data: files.data("a"))
+    options.servesTokenRequests = true
+    let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 256))
+    let node: Node = try await runtime.join(options.forThisRun, within: .seconds(60))
+    let own = try #require(ClientToken(principal: "ada", expiry: 0, key: Array(Self.key.utf8)))
+    // Any authentication of this token fails, which shows whether the node has made one.
+    let foreign = try #require(
+      ClientToken(principal: "ada", expiry: 0, key: Array("the key of another cluster".utf8)))
+    func read(with grant: ClientGrant?) async throws -> SessionCode {
+      let request = try TokenRequest(
+        .query(.read), on: .name("none"), token: foreign, grant: grant, as: nil,
+        milliseconds: 60_000)
+      return try await node.serve(request).outcome.code
+    }
+    try await eventually("the node serves the request by its grant") {
+      (try? await read(with: node.authenticate(own))) == .unknown
+    }
+    try await eventually("the node rejects the request without a grant") {
+      do { _ = try await read(with: nil) } catch { return error as? ClientRefusal == .badToken }
+      return false
+    }
+    await node.shutdown()
+    await runtime.shutdown(within: .seconds(1))
   }
 
   @Test("With a certificate the node serves HTTPS alone, and `reload` replaces the certificate")

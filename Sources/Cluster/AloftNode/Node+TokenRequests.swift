@@ -6,12 +6,12 @@ import AloftEngine
 
 /// Requests that bring their own token, for a node with `NodeOptions.servesTokenRequests`.
 extension Node {
-  /// Checks a token, and does nothing else.
-  package func authenticate(_ token: ClientToken) async throws(ClientRefusal) {
+  /// Checks a token, and returns what it grants.
+  package func authenticate(_ token: ClientToken) async throws(ClientRefusal) -> ClientGrant {
     let result: Result<ClientGrant, ClientRefusal>?? = await onLoop {
       $0.clientListener?.authenticate(token)
     }
-    _ = try (result.flatMap { $0 } ?? .failure(.notReady)).get()
+    return try (result.flatMap { $0 } ?? .failure(.notReady)).get()
   }
 
   /// Carries a request out within its timeout.

@@ -60,13 +60,17 @@ extension ClientListener {
     return nil
   }
 
+  /// Nil while the node takes no new clients. Before its admission, a node with a store knows no
+  /// index above the sessions' last writes.
+  var servingKeys: SessionKeys? {
+    isAccepting && node?.core.isNewcomer != true ? sessions?.keys : nil
+  }
+
   /// What a token with these fields grants, and the secret that its holder has to prove.
   func claim(
     of name: String, sentTag: UInt32, expiry: UInt64
   ) throws(ClientRefusal) -> ClientGreeting {
-    guard isAccepting, let sessions, let keys = sessions.keys else { throw .notReady }
-    // Before its admission, a node with a store knows no index above the sessions' last writes.
-    if node?.core.isNewcomer == true { throw .notReady }
+    guard let keys: SessionKeys = servingKeys else { throw .notReady }
     let isPrefix: Bool = key(tag: sentTag) == nil
     let tag: UInt32 = isPrefix ? ~sentTag : sentTag
     guard let key = key(tag: tag), ClientToken.problem(of: name, isPrefix: isPrefix) == nil else {

@@ -28,11 +28,12 @@ extension ClientListener {
     _ done: @escaping @Sendable (Result<TokenRequest.Answer, ClientRefusal>) -> Void
   ) {
     let grant: ClientGrant
-    switch authenticate(request.token) {
+    switch request.grant.map(Result.success) ?? authenticate(request.token) {
     case .success(let granted): grant = granted
     case .failure(let refusal): return done(.failure(refusal))
     }
-    guard let sessions, let keys = sessions.keys, let id: String = request.id(at: sessions, keys)
+    guard let sessions, let keys: SessionKeys = servingKeys,
+      let id: String = request.id(at: sessions, keys)
     else { return done(.failure(.notReady)) }
     // An owner of format version 8 would remove a closed session together with its creation's key.
     guard !request.isKeyedCreation || sessions.owner.formatVersion >= Forms.causal else {

@@ -31,6 +31,8 @@ package struct TokenRequest: Sendable {
   }
 
   package let token: ClientToken
+  /// What the token grants, if the node has authenticated it already for this request.
+  let grant: ClientGrant?
   /// The principal's name; nil for the token's own.
   let principal: String?
   let target: Target
@@ -41,11 +43,11 @@ package struct TokenRequest: Sendable {
 
   /// - Throws: `invalid` for an idempotency key that sessions can't store.
   package init(
-    _ action: Action, on target: Target, token: ClientToken, as principal: String?,
-    milliseconds: UInt32
+    _ action: Action, on target: Target, token: ClientToken, grant: ClientGrant?,
+    as principal: String?, milliseconds: UInt32
   ) throws(SessionFailure) {
     (self.action, self.target, self.token) = (action, target, token)
-    (self.principal, self.milliseconds) = (principal, milliseconds)
+    (self.grant, self.principal, self.milliseconds) = (grant, principal, milliseconds)
     guard case .write(let operation, _, let key?) = action else {
       storedKey = 0
       return

@@ -6,7 +6,7 @@ import AloftSession
 
 /// Reads and checks the parts of an HTTP request to a session. Each function throws an `HTTPError`
 /// that says what is allowed, and quotes nothing from the request.
-struct SessionHTTPRequest {
+final class SessionHTTPRequest {
   static let stateBytesMax: Int = Int(SessionLimits().stateMax)
   /// 49 days, which a session stores in 32 bits of milliseconds.
   static let idleSecondsMax: UInt64 = 49 * 86_400
@@ -14,6 +14,8 @@ struct SessionHTTPRequest {
   static let lifetimeSecondsMax: UInt64 = 36_500 * 86_400
 
   let token: ClientToken
+  /// Set if the token was authenticated before the body was read.
+  var grant: ClientGrant?
   let http: HTTPRequest
   private let query: HTTPParameters
   private let arrival: ContinuousClock.Instant = .now
@@ -50,7 +52,7 @@ struct SessionHTTPRequest {
       throw HTTPError(.serviceUnavailable, "timeout-ms has passed before the body was complete")
     }
     return try TokenRequest(
-      action, on: target(), token: token, as: query["principal"],
+      action, on: target(), token: token, grant: grant, as: query["principal"],
       milliseconds: UInt32(limit - waited))
   }
 

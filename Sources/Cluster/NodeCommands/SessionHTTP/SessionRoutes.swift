@@ -85,7 +85,7 @@ struct SessionRoutes: Sendable {
   /// Reads the body. A client without a valid token can't make the node keep one in memory.
   private func state(of request: SessionHTTPRequest) async throws -> [UInt8] {
     if request.http.head.framing == .none { return [] }
-    try await node().authenticate(request.token)
+    request.grant = try await node().authenticate(request.token)
     return try await uploads.collect(request.http, for: request.token.principal)
   }
 
