@@ -182,6 +182,32 @@ private let nginx: String = "/usr/sbin/nginx"
     }
   }
 
+  @Test("A file that is replaced with the same size and modification time gets a new entity tag")
+  func entityTag() async throws {
+    try await Self.serving { place, site in
+      func ask(_ fields: String = "") async throws -> Answer {
+        try await Answer("GET /files/a.txt", fields, at: place.listener.address, place)
+      }
+      let condition: String = "If-None-Match: \(try #require(await ask()["etag"]))"
+      #expect(try await ask(condition).status == "304")
+      let path: String = site + "/public/a.txt"
+      func changeTime() -> [Int] {
+        var status = stat()
+        return stat(path, &status) == 0 ? [status.st_ctim.tv_sec, status.st_ctim.tv_nsec] : []
+      }
+      // The file system's clock may not have advanced since the file was created.
+      let created: [Int] = changeTime()
+      try await eventually("the file is replaced at a later time") {
+        try Data("9876543210".utf8).write(to: URL(fileURLWithPath: path))
+        try FileManager.default.setAttributes(
+          [.modificationDate: Date(timeIntervalSince1970: 784_111_777)], ofItemAtPath: path)
+        return changeTime() != created
+      }
+      #expect(try await ask(condition).summary == "200 9876543210")
+      #expect(try await ask()["last-modified"] == Self.date)
+    }
+  }
+
   @Test("No spelling of a path reaches a private file")
   func escapes() async throws {
     try await Self.serving { place, site in

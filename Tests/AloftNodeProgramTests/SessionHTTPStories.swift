@@ -19,9 +19,8 @@ struct SessionHTTPStories {
   func python() async throws {
     let files = try NodeFiles(key: Self.key)
     let faults: Int = testSize(2, long: 12)
-    let script: URL = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-      .appendingPathComponent("../clients/http_sessions.py").standardized
-    var words: [String] = [script.path, NodeProgram.program.path, files.data(""), "\(faults)"]
+    let script: String = Self.script("http_sessions.py")
+    var words: [String] = [script, NodeProgram.program.path, files.data(""), "\(faults)"]
     if let testStore {
       let schema: String = testSchema(data: files.data("service"))
       words += ["--store", testStore, "--store-replicated", "--cluster", schema]
@@ -92,6 +91,40 @@ struct SessionHTTPStories {
     await runtime.shutdown(within: .seconds(1))
   }
 
+  @Test("The limits on stored sessions bind each principal of a prefix, and not the prefix")
+  func storedLimitsOfPrefix() async throws {
+    let files = try NodeFiles(key: Self.key)
+    let limits: [String] = ["--principal-limits", "sessions=1"]
+    let node = try NodeProgram("a", files, seeds: [], Self.listen + limits)
+    let url: String = try #require(node.sessionURL) + "/v1/sessions?durability=durable"
+    let token: String = try Node.clientToken(forPrefix: "login/", key: Array(Self.key.utf8))
+    func create(as name: String) throws -> String {
+      try Self.status(token, ["-X", "POST", url + "&principal=login/" + name])
+    }
+    try await eventually("the node serves") { try create(as: "ada") == "201" }
+    #expect(try create(as: "ada") == "507")
+    #expect(try create(as: "bob") == "201")
+  }
+
+  @Test(
+    "An upload counts towards its request's timeout, and against its token's budget",
+    arguments: ["deadline", "budget"])
+  func uploads(check: String) async throws {
+    let files = try NodeFiles(key: Self.key)
+    let node = try NodeProgram("a", files, seeds: [], Self.listen)
+    let tokens: [String] = [
+      try Node.clientToken(forPrefix: "login/", key: Array(Self.key.utf8)),
+      try NodeProgram.token(for: "bob", files),
+    ]
+    let url: String = try #require(node.sessionURL)
+    let python: Process = try Self.start(
+      ["python3", "-B", Self.script("http_uploads.py"), check, url] + tokens)
+    defer { if python.isRunning { python.terminate() } }
+    try await eventually("the script has ended") { !python.isRunning }
+    #expect(python.terminationStatus == 0)
+    withExtendedLifetime(node) {}
+  }
+
   @Test("A creation with a key is rejected while an owner could forget that key early")
   func keyedCreationNeedsFormat() async throws {
     let files = try NodeFiles(key: Self.key)
@@ -158,6 +191,11 @@ struct SessionHTTPStories {
     let options: [String] = ["--session-http-listen", "0.0.0.0:0", "--plaintext-off-loopback"]
     let (status, text) = try NodeProgram.failing("a", NodeFiles(), seeds: [], options)
     #expect(status != 0 && text.contains("needs TLS"), "\(text)")
+  }
+
+  private static func script(_ name: String) -> String {
+    URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+      .appendingPathComponent("../clients/" + name).standardized.path
   }
 
   private static func start(_ words: [String], output: Pipe? = nil) throws -> Process {
