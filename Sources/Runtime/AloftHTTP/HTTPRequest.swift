@@ -235,17 +235,11 @@ final class TaskHandler: HTTPHandler {
 
   init(
     _ respond: @escaping @Sendable (HTTPRequest) async throws -> HTTPResponse,
-    shortcut: (any HTTPShortcut)? = nil
+    shortcut: (any HTTPShortcut)? = nil, routes: RouteTable? = nil
   ) {
     self.shortcut = shortcut
     self.respond = respond
-    routes = nil
-  }
-
-  init(_ routes: RouteTable) {
     self.routes = routes
-    shortcut = nil
-    respond = { _ in throw HTTPError.notFound }
   }
 
   func received(_ head: HTTPRequestHead, _ exchange: HTTPExchange) {

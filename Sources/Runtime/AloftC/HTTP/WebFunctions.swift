@@ -15,20 +15,15 @@ public func aloft_http_query_value(
 ) -> Int32 {
   returning {
     let name: String = unsafe try givenText(name, "name")
-    guard let text = unsafe text else { throw AloftError.null("text") }
     let values: [String] = unsafe URLEncoding.pairs(bytes(of: query))
       .filter { $0.name.utf8.elementsEqual(name.utf8) }.map(\.value)
     guard values.indices.contains(index) else { return ALOFT_ENOENT }
-    let value: ContiguousArray<CChar> = values[index].utf8CString
-    unsafe length?.pointee = value.count - 1
-    guard UInt(value.count) <= UInt(bitPattern: size) else {
-      throw AloftError(ALOFT_EMSGSIZE, "size must be at least \(value.count), not \(size)")
-    }
+    unsafe length?.pointee = values[index].utf8.count
     // A caller without the length would check only a part of the value.
-    guard unsafe length != nil || !value.dropLast().contains(0) else {
+    guard unsafe length != nil || !values[index].utf8.contains(0) else {
       throw AloftError(ALOFT_EINVAL, "the value has a NUL byte, so length must not be NULL")
     }
-    for (offset, byte) in value.enumerated() { unsafe text[offset] = byte }
+    unsafe try copy(values[index], to: text, Int(clamping: UInt(bitPattern: size)))
     return ALOFT_OK
   }
 }

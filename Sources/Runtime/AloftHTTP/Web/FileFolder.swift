@@ -24,7 +24,7 @@ extension HTTPRouter {
     let group: HTTPRouter = group(path)
     group.get("*") { request in
       let rest: ArraySlice<UInt8> = request.route?.pattern.rest(of: request.head) ?? []
-      return try await files.response(to: request, path: rest)
+      return try await files.response(to: request.head, path: rest)
     }
     guard !group.prefix.isEmpty else { return }
     group.get { FileFolder.redirectToDirectory($0.head) }
@@ -41,7 +41,7 @@ package struct FileFolder: Sendable {
     self.cacheControl = cacheControl
   }
 
-  /// Answers an exchange without a task. The caller must be on the exchange's event loop.
+  /// Answers an exchange of any handler. The caller must be on the exchange's event loop.
   /// - Parameter path: the path within the folder, as it was sent. Empty, or with a leading slash.
   /// - Returns: False if the exchange has an answer already.
   package func respond(to exchange: HTTPExchange, _ head: HTTPRequestHead, path: ArraySlice<UInt8>)
@@ -50,25 +50,19 @@ package struct FileFolder: Sendable {
     if path.isEmpty { return exchange.respond(Self.redirectToDirectory(head)) }
     guard !exchange.core.exchange.isAnswerBegun else { return false }
     exchange.core.keepName(exchange.number, of: head)
-    let finish: (Result<HTTPResponse, any Error>) -> Void = { result in
-      do { exchange.respond(try result.get()) } catch { TaskHandler.fail(exchange, error) }
-    }
-    do {
-      try exchange.eventLoop.runBlocking {
-        Result { try blockingResponse(to: head, path: path.dropFirst()) }
-      } completion: {
-        finish((try? $0.get()) ?? .success(Self.overloaded))
+    exchange.core.run(exchange.number, .finite) {
+      do {
+        exchange.respond(try await response(to: head, path: path.dropFirst()))
+      } catch {
+        TaskHandler.fail(exchange, error)
       }
-    } catch {
-      finish(.success(Self.overloaded))
     }
     return true
   }
 
-  fileprivate func response(to request: HTTPRequest, path: ArraySlice<UInt8>) async throws
+  fileprivate func response(to head: HTTPRequestHead, path: ArraySlice<UInt8>) async throws
     -> HTTPResponse
   {
-    let head: HTTPRequestHead = request.head
     guard let loop = EventLoop.current else { return try blockingResponse(to: head, path: path) }
     let result: Result<HTTPResponse, any Error>? = try? await loop.runBlocking {
       Result { try blockingResponse(to: head, path: path) }

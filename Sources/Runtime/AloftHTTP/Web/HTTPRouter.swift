@@ -228,6 +228,7 @@ extension HTTPServer {
   /// A `SessionFailure` that may be retried becomes 503 with `Retry-After`. All other errors are
   /// treated as in a server with a closure.
   public convenience init(_ options: Options = Options(), router: HTTPRouter) {
-    self.init(options, handler: TaskHandler(router.table))
+    self.init(
+      options, handler: TaskHandler({ _ in throw HTTPError.notFound }, routes: router.table))
   }
 }
