@@ -34,11 +34,12 @@ struct ClientCoreStories {
       let told = Guarded<[SessionCode]>([])
       let left = Guarded<Int?>(nil)
       loop.executeUnrefused {
-        let subscription = core.subscribe(
-          Self.session, from: 0, milliseconds: 60_000,
+        let access = ClientAccess(core)
+        let attachment: AnyObject? = access.attach(
+          Self.session, from: 0, countsAsUse: true, milliseconds: 60_000,
           { outcome, _ in told.with { $0.append(outcome.code) } }, told: { _, _ in },
           ended: { _ in })
-        core.unsubscribe(subscription)
+        if let attachment { access.detach(attachment) }
         left.with { $0 = core.requests.count + core.subscriptions.count }
       }
       #expect(eventually { left.now != nil })

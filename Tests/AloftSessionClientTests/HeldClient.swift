@@ -39,8 +39,8 @@ final class HeldClient: @unchecked Sendable {
     ended: @escaping @Sendable (SessionCode) -> Void
   ) {
     core.loop.executeUnrefused { [self] in
-      core.subscribe(
-        session, from: 0, milliseconds: 60_000,
+      _ = ClientAccess(core).attach(
+        session, from: 0, countsAsUse: true, milliseconds: 60_000,
         { [self] outcome, _ in hasAnswer.store(outcome.isDone, ordering: .releasing) },
         told: told, ended: ended)
     }
@@ -54,7 +54,9 @@ final class HeldClient: @unchecked Sendable {
     case .connected where holds == 1 && timesOut: readLate()
     // This request is sent together with the subscriptions, and answered before them.
     case .connected where holds == 1:
-      core.newID(name: [1], milliseconds: 60_000) { [self] _, _ in hold() }
+      ClientAccess(core).newID(name: [1], isLocal: false, milliseconds: 60_000) { [self] _, _ in
+        hold()
+      }
     default: break
     }
   }

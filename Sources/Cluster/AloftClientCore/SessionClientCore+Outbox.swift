@@ -1,35 +1,12 @@
 import AloftEngine
 import AloftMembership
-package import AloftSession
+import AloftSession
 
 /// The sessions to which a client is attached. They are attached again on each new connection,
 /// where their events continue.
 extension SessionClientCore {
   /// The time-out of one attempt to resume a subscription.
   private static let resumeMs: UInt32 = 10_000
-
-  /// Attaches to the session, so that it doesn't expire, and reports its unacknowledged events from
-  /// number `from` on, in order, each once; none if `from` is nil.
-  ///
-  /// - Parameters:
-  ///   - milliseconds: the time-out of the first attempt. After a success, it is repeated on each
-  ///     connection until the session has ended.
-  ///   - answer: gets the session's contents, or the reason why it can't be attached.
-  ///   - told: gets an event and its number.
-  ///   - ended: called when the session or the client ends.
-  @discardableResult
-  package func subscribe(
-    _ session: String, from: UInt64?, countsAsUse: Bool = true, as principal: String? = nil,
-    milliseconds: UInt32, _ answer: @escaping Viewed, told: @escaping (UInt64, [UInt8]) -> Void,
-    ended: @escaping (SessionCode) -> Void
-  ) -> ClientSubscription {
-    let subscription = ClientSubscription(
-      session, from: from ?? ClientSubscription.noEvents, told, ended)
-    subscription.countsAsUse = countsAsUse
-    subscription.principal = principal
-    attach(subscription, deadline(milliseconds), answer)
-    return subscription
-  }
 
   package func unsubscribe(_ subscription: ClientSubscription) {
     guard !subscription.isOver else { return }
@@ -57,7 +34,7 @@ extension SessionClientCore {
     attach(subscription, deadline(Self.resumeMs)) { _, _ in }
   }
 
-  private func attach(
+  func attach(
     _ subscription: ClientSubscription, _ deadline: UInt64, _ answer: @escaping Viewed
   ) {
     guard let text = Self.text(subscription.session) else {

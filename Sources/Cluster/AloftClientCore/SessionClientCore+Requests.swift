@@ -29,28 +29,7 @@ extension SessionClientCore {
   @usableFromInline package typealias Wrote = (SessionOutcome) -> Void
   @usableFromInline package typealias Viewed = (SessionOutcome, SessionView?) -> Void
 
-  /// An ID for a session that is about to be created: by its name, or one that can't be guessed;
-  /// `isLocal`: in the memory of the node to which the client is connected.
-  @usableFromInline
-  package func newID(
-    name: [UInt8]? = nil, isLocal: Bool = false, as principal: String? = nil, milliseconds: UInt32,
-    _ answer: @escaping (SessionOutcome, String?) -> Void
-  ) {
-    let name = name ?? []
-    guard !isLocal || name.isEmpty else { return answer(SessionOutcome(.malformed), nil) }
-    if let id: String = connection?.namedIDs.id(of: name) {
-      return answer(SessionOutcome(.done), id)
-    }
-    var body = [UInt8(min(name.count, 255))]
-    body += name.prefix(255)
-    body.append(isLocal ? 1 : 0)
-    newID(body, as: principal, deadline(milliseconds)) { [weak self] outcome, id in
-      if let id, !name.isEmpty { self?.connection?.namedIDs.remember(id, of: name) }
-      answer(outcome, id)
-    }
-  }
-
-  private func newID(
+  func newID(
     _ body: [UInt8], as principal: String?, _ deadline: UInt64,
     _ answer: @escaping (SessionOutcome, String?) -> Void
   ) {
@@ -86,27 +65,6 @@ extension SessionClientCore {
     }
   }
 
-  @usableFromInline
-  package func read(
-    _ session: String, _ consistency: Consistency, as principal: String? = nil,
-    milliseconds: UInt32, _ answer: @escaping Viewed
-  ) {
-    switch consistency {
-    case .beforeCreating where turns[session] != nil: answer(SessionOutcome(.unknown), nil)
-    case .linearizable, .beforeCreating:
-      query(session, .read, 0, as: principal, milliseconds: milliseconds, answer)
-    case .confirmed:
-      let access = ClientAccess(self, as: principal)
-      ConfirmedRead(session, at: access, on: loop.machine, milliseconds: milliseconds) {
-        self.write(session, .barrier, key: 0, as: principal, milliseconds: $0, $1)
-      }.run(answer)
-    case .peek: query(session, .peek, 0, as: principal, milliseconds: milliseconds, answer)
-    case .describe: query(session, .describe, 0, as: principal, milliseconds: milliseconds, answer)
-    case .atLeast(let token):
-      query(session, .readAtLeast, token, as: principal, milliseconds: milliseconds, answer)
-    }
-  }
-
   func query(
     _ session: String, _ query: ClientQuery, _ word: UInt64, _ countMax: UInt32 = 0,
     _ bytesMax: UInt32 = 0, as principal: String?, milliseconds: UInt32, _ answer: @escaping Viewed
@@ -131,7 +89,7 @@ extension SessionClientCore {
     }
   }
 
-  static func text(_ session: String) -> [UInt8]? {
+  package static func text(_ session: String) -> [UInt8]? {
     let text = Array(session.utf8)
     return text.count == SessionKeys.textLength ? text : nil
   }

@@ -21,8 +21,8 @@ package final class AbsentClient {
     let options: ClientOptions = NodeSim.clientOptions(for: sim.hosts, as: Self.principal)
     caller = try sim.startClient("the absent client", options)
     caller.perform { [self] in
-      caller.client?.subscribe(
-        session, from: 0, milliseconds: 10_000, { _, _ in },
+      _ = caller.client.map { ClientAccess($0) }?.attach(
+        session, from: 0, countsAsUse: true, milliseconds: 10_000, { _, _ in },
         told: { [weak self] number, _ in self?.numbers.append(number) },
         ended: { [weak self] in self?.end = $0 })
     }

@@ -95,8 +95,7 @@ package struct TokenRequest: Sendable {
     guard let suffix: [UInt8] = token.requestSuffix(for: principal) else {
       return ([], SessionOutcome(because: .notCovered))
     }
-    let text: [UInt8] = Array(id.utf8)
-    guard text.count == SessionKeys.textLength, id.unicodeScalars.allSatisfy(\.isASCII) else {
+    guard let text: [UInt8] = SessionClientCore.text(id) else {
       return ([], SessionOutcome(.unknown))
     }
     let (kind, body): (ClientFrameKind, [UInt8]?) =

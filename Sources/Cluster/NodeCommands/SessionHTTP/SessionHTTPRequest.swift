@@ -107,7 +107,7 @@ final class SessionHTTPRequest {
 
   /// A write with the request's condition and idempotency key.
   func write(_ operation: SessionOperation) throws -> TokenRequest.Action {
-    let isCreation: Bool = if case .create = operation { true } else { false }
+    let isCreation: Bool = http.method == .post
     // A condition that was ignored would let a write replace what its client meant to keep.
     guard http.fields["if-none-match"] == nil, !isCreation || http.fields["if-match"] == nil else {
       throw HTTPError(

@@ -113,7 +113,8 @@ package final class SilentNodeSim {
     var answeredMs: [Int?] = clients.map { _ in nil }
     sim.world.perform(on: loop) { [sim] in
       for (index, client) in clients.enumerated() {
-        client.newID(name: [1], milliseconds: Self.patienceMs) { outcome, _ in
+        ClientAccess(client).newID(name: [1], isLocal: false, milliseconds: Self.patienceMs) {
+          outcome, _ in
           if outcome.isDone { answeredMs[index] = Int(sim.world.now - began) / 1_000_000 }
         }
       }
