@@ -156,7 +156,7 @@ struct RelayShutdownTests {
     case echo, borrowingEcho, sharedEcho, echoWithHandle, sink, lineSink, member, emptyGroup
     case taskForEach, childForEach, loggingEcho
 
-    /// Has a sample of ShuttingDown.md.
+    /// Has a sample of SHUTDOWN.md.
     fileprivate var options: ConnectionOptions {
       guard [.sharedEcho, .echoWithHandle, .member].contains(self) else { return .init() }
       var options = ConnectionOptions()

@@ -7,7 +7,7 @@ import Testing
 /// How a program learns that it is to stop, and what happens if it never shuts its runtime down.
 @Suite(.timeLimit(.minutes(2)))
 struct ShutdownStartTests {
-  /// Has the sample of ShuttingDown.md.
+  /// Has the sample of SHUTDOWN.md.
   private static func feed(_ connection: AsyncConnection, _ runtime: Runtime) async throws {
     let farewell = Task {
       try await runtime.waitUntilShuttingDown()

@@ -162,7 +162,7 @@ struct DependencyTests {
       ("Sources/Runtime/AloftPool/Deleted.swift", "AloftPoolTests"),
       ("Sources/MCP/AloftMCP/Server/ToolCall.swift", "AloftMCPTests"),
       ("Sources/MCP/AloftMCP/Foundation/A.swift", "AloftMCPTests ToolAuthorTests"),
-      ("Sources/Runtime/Aloft/Aloft.docc/Threads.md", "TidyTests"),
+      ("Sources/Runtime/Aloft/Aloft.docc/Aloft.md", "TidyTests"),
       ("Package.swift", "TidyTests"),
       ("include/aloft/pool.h", "AloftCTests AloftMCPCTests AloftNodeCTests"),
       ("Tests/c/errors.c", "AloftCTests AloftMCPCTests AloftNodeCTests"),

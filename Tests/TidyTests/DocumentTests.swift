@@ -83,12 +83,19 @@ struct DocumentTests {
   }
 
   @Test(
-    "So are the examples of DocC's pages",
-    arguments: [("Working", "Benchmarks/Examples/example-workers/Workers.swift")])
-  func pages(page: String, path: String) throws {
-    let example = try Checkout.current.text(path).text
-    let file = try Checkout.current.text("Sources/Runtime/Aloft/Aloft.docc/\(page).md")
-    #expect(Self.blocks("swift", in: file).contains(example), "\(page).md has no \(path)")
+    "The samples that tests and examples run are still those of the guides",
+    arguments: [
+      ("BACKPRESSURE", 1), ("CONNECTIONS", 3), ("MAILBOXES", 1), ("SHUTDOWN", 4), ("THREADS", 2),
+      ("TUNING", 5), ("WORKERS", 2),
+    ])
+  func guides(page: String, samplesMin: Int) throws {
+    let compiled = try Checkout.current.files([".swift"], in: ["Benchmarks", "Tests"])
+    let guide = try Checkout.current.text("docs/guides/\(page).md")
+    let others: [String] = Self.blocks("swift", in: guide).filter { block in
+      !compiled.contains { Self.isPart(block, of: $0) }
+    }
+    let count: Int = Self.blocks("swift", in: guide).count - others.count
+    #expect(count >= samplesMin, "no file has these samples of \(page).md:\n\(others)")
   }
 
   @Test("Every sample of DocC's pages is a part of a file that is compiled")

@@ -12,6 +12,10 @@ struct SampleCountTests {
 
   /// The guides of which the probe quotes nothing, and why.
   private static let uncounted: [String: String] = [
+    "BACKPRESSURE.md": "its sample waits for a full mailbox",
+    "SHUTDOWN.md": "its samples run once in a process",
+    "THREADS.md": "its samples wait for other threads",
+    "TUNING.md": "the bench measures its packer",
     "MCP-CLUSTER.md": "instruction-probe counts a tool call on a cluster",
     "MCP-TUTORIAL.md": "its tools spend their time in SQLite",
   ]

@@ -17,6 +17,7 @@ from processes import ROOT
 
 BLOCK: re.Pattern = re.compile(r"^```(swift|c|json)\n(.*?)^```$", re.M | re.S)
 IMPORT: re.Pattern = re.compile(r"^import \w+\n", re.M)
+TYPE: re.Pattern = re.compile(r"^(?:actor|final class|struct) (\w+)", re.M)
 # The pages whose whole programs programs.py builds and runs.
 PROGRAM_PAGES: list[Path] = [
     ROOT / "README.md",
@@ -26,6 +27,8 @@ PROGRAM_PAGES: list[Path] = [
 
 # The modules and the values that the fragments of a page take for granted.
 SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
+    "BACKPRESSURE.md": ("", "address: SocketAddress, orders: Mailbox"),
+    "CONNECTIONS.md": ("", "address: SocketAddress"),
     "DEPLOY.md": ("", "key: [UInt8], url: String"),
     "HTTP.md": ("AloftHTTP", "room: Registry.Group, socket: WebSocket, request: HTTPRequest"),
     "INTEGRATIONS.md": (
@@ -33,6 +36,7 @@ SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
         "options: NodeOptions, session: Session, server: HTTPServer, database: any Service",
     ),
     "JSON.md": ("AloftNodeJSON", ""),
+    "MAILBOXES.md": ("", "orders: AsyncMailbox, later: AsyncMailbox"),
     "MCP-CLUSTER.md": (
         "AloftMCP AloftNode",
         "options: NodeOptions, node: Node, server: ToolServer, "
@@ -41,18 +45,33 @@ SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
     "MCP-TUTORIAL.md": ("AloftMCP", ""),
     "MCP.md": ("AloftHTTP AloftMCP", "server: ToolServer"),
     "PROXIES.md": ("AloftHTTP", "server: HTTPServer"),
+    "SHUTDOWN.md": ("", "connection: AsyncConnection, listener: Listener"),
+    "THREADS.md": ("", "loop: EventLoop"),
     "TOPICS.md": (
         "AloftHTTP AloftNode AloftNodeHTTP",
         "node: Node, messageID: String, room: Topic, inbox: Topic, request: HTTPRequest, "
         "login: Session",
     ),
+    "TUNING.md": ("Synchronization", "mailboxes: [Mailbox], payments: [Payment]"),
     "WEB.md": (
         "AloftHTTP",
         "router: HTTPRouter, userOfLogin: @escaping @Sendable (String?) async throws -> String?",
     ),
+    "WORKERS.md": ("", "catalog: Catalog"),
 }
-SWIFT_TYPES: str = """import AloftMCP
+SWIFT_TYPES: str = """import Aloft
+import AloftMCP
+struct Catalog {
+  struct UnknownItem: Error {}
+  func price(of item: String) async throws -> Int? { nil }
+}
+struct CutOff: Error { let report: ShutdownReport }
 struct Film: Decodable { var scenes: [String] }
+final class Notes: Sendable {
+  init(path: String) throws {}
+  func insert(_ text: String) throws {}
+}
+struct Payment: BitwiseCopyable { let account: Int }
 struct OrderService {
   init(path: String) throws {}
   func makeServer() -> ToolServer { fatalError() }
@@ -77,8 +96,19 @@ def run(command: list[str | Path], **options: object) -> str:
     return f"status {done.returncode}\n{done.stdout}{done.stderr}" if done.returncode else ""
 
 
+def with_types(page: Path, code: str) -> str:
+    """The fragment, after the other fragments of its page that declare a type which it uses."""
+    for language, other in BLOCK.findall(page.read_text() if page.exists() else ""):
+        missing = set(TYPE.findall(other)) - set(TYPE.findall(code + SWIFT_TYPES))
+        is_fragment = language == "swift" and "@main" not in other
+        if is_fragment and any(re.search(rf"\b{name}[(<]", code) for name in missing):
+            return with_types(page, f"{other}{code}")
+    return code
+
+
 def swift_source(page: Path, code: str) -> str:
     modules, values = SWIFT_CONTEXTS.get(page.name, ("", ""))
+    code = with_types(page, code)
     imports = IMPORT.findall(code) + [f"import {name}\n" for name in ["Aloft", *modules.split()]]
     body = IMPORT.sub("", code)
     if body.startswith("case "):

@@ -37,9 +37,9 @@ public final class Listener: Sendable {
   /// ```swift
   /// let report: ShutdownReport = await listener.drain(within: .seconds(10))
   /// ```
-  /// Plain connections, HTTP requests and WebSockets are treated as in <doc:ShuttingDown>, but
-  /// ``Runtime/isShuttingDown`` stays false. At `limit`, or when the calling task is cancelled, the
-  /// connections that are left are reset and their tasks are cancelled. One line, where the
+  /// Plain connections, HTTP requests and WebSockets are treated as in `docs/guides/SHUTDOWN.md`,
+  /// but ``Runtime/isShuttingDown`` stays false. At `limit`, or when the calling task is cancelled,
+  /// the connections that are left are reset and their tasks are cancelled. One line, where the
   /// shutdown's line goes, names what was cut off and the waits that were avoidable.
   ///
   /// May follow ``close()``. Further calls wait for the first one, and return its report. If the

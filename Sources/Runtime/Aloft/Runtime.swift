@@ -191,7 +191,7 @@ public final class Runtime: Sendable {
   ///    all output.
   ///
   /// At `limit`, connections that haven't finished are closed and their tasks are cancelled. The
-  /// remaining phases then get a moment each to clean up; see <doc:ShuttingDown>.
+  /// remaining phases then get a moment each to clean up; see `docs/guides/SHUTDOWN.md`.
   /// ``shutdownReport`` says what was cut off. A line on standard error says so too, and names the
   /// waits that the program could have avoided.
   ///

@@ -22,7 +22,7 @@ public final class AsyncConnection: Sendable {
   ///
   /// Any thread can answer through it, unseen by a shutdown. So a shutdown waits for the program to
   /// close such a connection, unless `ConnectionOptions.awaitsOtherWriters` is false; see
-  /// <doc:ShuttingDown>.
+  /// `docs/guides/SHUTDOWN.md`.
   public var connection: Connection {
     stream.otherWriters.noteHandle()
     return handle
@@ -227,7 +227,8 @@ extension Runtime {
   /// arrived. Requests under way can still be answered, until `serve` ends or the time limit
   /// cancels it. If `serve` throws that error on, its output is sent and the connection is closed.
   /// While another task or thread can write to the connection, that error is delayed. If that
-  /// lasts for half of the limit, the connection is reset and counted; see <doc:ShuttingDown>.
+  /// lasts for half of the limit, the connection is reset and counted; see
+  /// `docs/guides/SHUTDOWN.md`.
   ///
   /// Errors of `serve` are reported to `Runtime.Options.onUncaughtError`, except for the
   /// connection's own failure and cancellation.

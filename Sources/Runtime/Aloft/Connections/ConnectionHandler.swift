@@ -32,7 +32,7 @@ public protocol ConnectionHandler: AnyObject, Sendable {
   /// The runtime is shutting down, and is quiet or has used half of its limit. Close the connection
   /// once it is owed nothing. The default implementation can't know that, so it leaves the
   /// connection open and unread for at least half of the limit, and then resets it and counts it
-  /// in the report: see <doc:ShuttingDown>.
+  /// in the report: see `docs/guides/SHUTDOWN.md`.
   func draining(_ connection: Connection)
   /// The connection has ended. The last call, and the only one for a failed attempt to connect.
   /// Its names are free already. New connections wait for this call if it is late, so a client that
