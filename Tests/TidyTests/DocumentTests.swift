@@ -85,8 +85,8 @@ struct DocumentTests {
   @Test(
     "The samples that tests and examples run are still those of the guides",
     arguments: [
-      ("BACKPRESSURE", 1), ("CONNECTIONS", 3), ("MAILBOXES", 1), ("SHUTDOWN", 4), ("THREADS", 2),
-      ("TUNING", 5), ("WORKERS", 2),
+      ("BACKPRESSURE", 1), ("CONNECTIONS", 3), ("MAILBOXES", 1), ("SESSIONS", 1), ("SHUTDOWN", 4),
+      ("THREADS", 2), ("TUNING", 5), ("WORKERS", 2),
     ])
   func guides(page: String, samplesMin: Int) throws {
     let compiled = try Checkout.current.files([".swift"], in: ["Benchmarks", "Tests"])

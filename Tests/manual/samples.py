@@ -30,12 +30,12 @@ SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
     "BACKPRESSURE.md": ("", "address: SocketAddress, orders: Mailbox"),
     "CONNECTIONS.md": ("", "address: SocketAddress"),
     "DEPLOY.md": ("", "key: [UInt8], url: String"),
+    "ENTITIES.md": ("AloftNodeJSON", ""),
     "HTTP.md": ("AloftHTTP", "room: Registry.Group, socket: WebSocket, request: HTTPRequest"),
     "INTEGRATIONS.md": (
         "AloftHTTP AloftNode ServiceLifecycle",
         "options: NodeOptions, session: Session, server: HTTPServer, database: any Service",
     ),
-    "JSON.md": ("AloftNodeJSON", ""),
     "MAILBOXES.md": ("", "orders: AsyncMailbox, later: AsyncMailbox"),
     "MCP-CLUSTER.md": (
         "AloftMCP AloftNode",
@@ -45,6 +45,7 @@ SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
     "MCP-TUTORIAL.md": ("AloftMCP", ""),
     "MCP.md": ("AloftHTTP AloftMCP", "server: ToolServer"),
     "PROXIES.md": ("AloftHTTP", "server: HTTPServer"),
+    "SESSIONS.md": ("AloftNode", ""),
     "SHUTDOWN.md": ("", "connection: AsyncConnection, listener: Listener"),
     "THREADS.md": ("", "loop: EventLoop"),
     "TOPICS.md": (
@@ -72,6 +73,7 @@ final class Notes: Sendable {
   func insert(_ text: String) throws {}
 }
 struct Payment: BitwiseCopyable { let account: Int }
+struct Unanswered: Error {}
 struct OrderService {
   init(path: String) throws {}
   func makeServer() -> ToolServer { fatalError() }
@@ -110,7 +112,7 @@ def swift_source(page: Path, code: str) -> str:
     modules, values = SWIFT_CONTEXTS.get(page.name, ("", ""))
     code = with_types(page, code)
     imports = IMPORT.findall(code) + [f"import {name}\n" for name in ["Aloft", *modules.split()]]
-    body = IMPORT.sub("", code)
+    body = IMPORT.sub("", code).replace("\nstatic func ", "\nfunc ")
     if body.startswith("case "):
         body = f'return switch "" {{\n{body}default: fatalError()\n}}\n'
     result = "HTTPResponse" if body.startswith("return ") else "Void"
