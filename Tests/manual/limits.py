@@ -25,7 +25,7 @@ LIMITS: dict[str, dict[str, str]] = {
     "guides/TOPICS.md": {"have at most $ each": "SessionOptions.outboxBytesMax[1]"},
     "reference/LIMITS.md": {
         "saved value together | $": "TaskRecord.bytesMax",
-        "its result | $": "TaskRecord.bytesMax",
+        "a call's result | $": "TaskRecord.bytesMax",
         "the last #, or $": (
             "ClusterTasks+Keeper.outboxEventsMax ClusterTasks+Keeper.outboxBytesMax"
         ),
@@ -33,24 +33,29 @@ LIMITS: dict[str, dict[str, str]] = {
         "above $ log messages": "TaskRun.batchesMax*TaskRun.batchBytesMax",
         "a log message | $": "TaskRun.logBytesMax",
         "a progress message | #": "TaskEvent.messageMax",
-        "of one principal to a node | #": "ConnectionBudget.clientsUsual",
+        "client connections to a node | #": "ConnectionBudget.clientsUsual",
         "not authenticated yet | #": "ClientListener.greetingsMax",
-        "of a connection and of one principal | #": "ClientListener.requestsMax",
+        "in flight on one connection | #": "ClientListener.requestsMax",
         "in flight to one session | #": "WriteSequence.windowMax",
-        "at an owner | $; $": "2*SessionOptions.queuedBytesMax FairQueue.costMax",
+        "wait at the calling node | $": "2*SessionOptions.queuedBytesMax",
+        "wait at an owner | $": "FairQueue.costMax",
         "a connection is attached | #": "ClientListener.subscriptionsMax",
-        "a frame | $: a state of $": "ClientListener.frameMax SessionOptions.stateMax[1]",
+        "protocol | $, which holds a state of $": (
+            "ClientListener.frameMax SessionOptions.stateMax[1]"
+        ),
         "attachments to one session | #": "SessionOptions.attachmentsMax",
-        "a session's state | $; up to $": "SessionOptions.stateMax SessionOptions.stateMax[1]",
-        "events together | $; up to $": (
+        "a session's state | $ by default, and up to $": (
+            "SessionOptions.stateMax SessionOptions.stateMax[1]"
+        ),
+        "size of a session's unacknowledged events | $ by default, and up to $": (
             "SessionOptions.outboxBytesMax SessionOptions.outboxBytesMax[1]"
         ),
-        "unacknowledged events | #": "SessionOptions.outboxEventsMax",
+        "number of a session's unacknowledged events | #": "SessionOptions.outboxEventsMax",
         "(`keysMax`) | # by default, and up to #": (
             "SessionOptions.keysMax SessionOptions.keysMax[1]"
         ),
-        "255 bytes; #": "FieldList.fieldsMax",
-        "events and $; by default # events": "SessionOptions.outboxBytesMax[1] Topic.events",
+        "255 bytes | | fields in one patch | #": "FieldList.fieldsMax",
+        "events and $, and by default # events": "SessionOptions.outboxBytesMax[1] Topic.events",
         "with # bytes more for each publish": "EventKeys.entryBytes",
         "topics on one stream | #": "TopicResponse.topicsMax",
         "publishes that wait at one node | $": "SessionOptions.queuedBytesMax",
