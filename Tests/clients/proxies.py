@@ -1,4 +1,4 @@
-"""Runs the samples of PROXIES.md in HAProxy and nginx, with only their addresses replaced.
+"""Runs the samples of DEPLOY.md in HAProxy and nginx, with only their addresses replaced.
 
 With and without TLS, the server has to see the client's address and the one that it connected to.
 PROGRAMS names the build."""
@@ -23,8 +23,8 @@ PATIENCE = 60
 
 
 def sample(name, port, server_port):
-    page = (ROOT / "docs/operating/PROXIES.md").read_text()
-    text = re.search(rf"### {name}\n.*?```\n(.*?)```", page, re.DOTALL)[1]
+    page = (ROOT / "docs/start/DEPLOY.md").read_text()
+    text = re.search(rf"### {name}\n.*?```\w+\n(.*?)```", page, re.DOTALL)[1]
     text, fronts = re.subn(r"(bind|listen) :?443", rf"\1 {PROXY}:{port}", text)
     text, backs = re.subn(r"10\.0\.0\.\d+:8080", f"127.0.0.1:{server_port}", text)
     assert fronts == backs == 1, f"the sample for {name} has other addresses than expected"

@@ -29,7 +29,7 @@ PROGRAM_PAGES: list[Path] = [
 SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
     "BACKPRESSURE.md": ("", "address: SocketAddress, orders: Mailbox"),
     "CONNECTIONS.md": ("", "address: SocketAddress"),
-    "DEPLOY.md": ("", "key: [UInt8], url: String"),
+    "DEPLOY.md": ("AloftHTTP", "key: [UInt8], url: String, server: HTTPServer"),
     "ENTITIES.md": ("AloftNodeJSON", ""),
     "HTTP.md": ("AloftHTTP", "room: Registry.Group, socket: WebSocket, request: HTTPRequest"),
     "INTEGRATIONS.md": (
@@ -44,7 +44,6 @@ SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
     ),
     "MCP-TUTORIAL.md": ("AloftMCP", ""),
     "MCP.md": ("AloftHTTP AloftMCP", "server: ToolServer"),
-    "PROXIES.md": ("AloftHTTP", "server: HTTPServer"),
     "SESSIONS.md": ("AloftNode", ""),
     "SHUTDOWN.md": ("", "connection: AsyncConnection, listener: Listener"),
     "THREADS.md": ("", "loop: EventLoop"),

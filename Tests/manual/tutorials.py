@@ -51,7 +51,8 @@ def prepare(page: str, folder: Path) -> tuple[str, dict[int, str]]:
             commands.append(body)
         elif language == "text":
             outputs[len(commands) - 1] = body
-        elif language != "swift":  # which samples.py compiles
+        # samples.py compiles Swift, and Tests/clients/proxies.py runs the other two.
+        elif language not in ("swift", "haproxy", "nginx"):
             raise SystemExit(f"FAILED: {page}.md has a block that isn't checked:\n{body}")
     return f"echo '{SEPARATOR}'\n".join(commands), outputs
 

@@ -1,4 +1,4 @@
-"""format_limit.py NEW [OLD]: an upgrade is seen, held, undone and finished, as UPGRADING.md says.
+"""format_limit.py NEW [OLD]: an upgrade is seen, held, undone and finished, as OPERATING.md says.
 
 NEW and OLD are folders with aloft-node. The cluster begins with nodes of OLD, or else with those of
 NEW under a limit. With OLD, a cluster that it holds at format version 7 is upgraded, too. It needs

@@ -1,4 +1,4 @@
-"""runbooks.py PROGRAMS FOLDER: the commands of BACKUP.md and UPGRADING.md, from the pages.
+"""runbooks.py PROGRAMS FOLDER: the commands of BACKUP.md and of OPERATING.md's upgrade.
 
 script/parts/check-runbooks gives this namespaces of its own. A machine is a root directory in
 FOLDER with the files of packaging/deb. A block of commands that no story runs fails the check.
@@ -23,8 +23,11 @@ STAND_INS = {
 
 
 class Page:
-    def __init__(self, name):
+    def __init__(self, name, section=""):
+        """The whole page, or its section with this title."""
         self.name, self.text = name, (ROOT / "docs/operating" / name).read_text()
+        if section:
+            self.text = self.text.split(f"\n## {section}\n")[1].split("\n## ")[0]
         self.blocks = re.findall(r"^ *```\w*\n(.*?)^ *```$", self.text, re.M | re.S)
         self.unused = set(self.blocks)
 
@@ -110,7 +113,8 @@ class Stories:
     """Each begins and ends with three voters that have all of `sessions`."""
 
     def __init__(self, programs, folder):
-        self.backup, self.upgrading = Page("BACKUP.md"), Page("UPGRADING.md")
+        self.backup = Page("BACKUP.md")
+        self.upgrading = Page("OPERATING.md", "Upgrading a cluster")
         self.backups, self.sessions = folder / "backups", {}
         (self.backups / "elsewhere").mkdir(parents=True)
         self.client = compile_client(programs, folder)

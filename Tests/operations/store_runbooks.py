@@ -1,4 +1,4 @@
-"""Scenarios of store.py that run the commands of RUNBOOKS.md, from the page.
+"""Scenarios of store.py that run the runbooks of POSTGRESQL.md, from the page.
 
 Upgrades lead from the system's PostgreSQL to that of ALOFT_POSTGRES_BIN, or else to the same one.
 """
@@ -13,7 +13,7 @@ from store_cluster import RELAXED, expect
 from store_servers import FOLDER, NOBODY, PASSWORD, Server, private_file, program, run, url
 from store_sessions import Sessions, spread
 
-PAGE = Page("RUNBOOKS.md")
+PAGE = Page("POSTGRESQL.md", "Runbooks")
 REPLICATED = "--store-replicated"
 
 
@@ -24,7 +24,7 @@ def former_programs():
 
 def blocks(title):
     """The commands of a section. Its scenario unpacks them, so none is left out unnoticed."""
-    sections = PAGE.text.split("\n## ")[1:]
+    sections = PAGE.text.split("\n### ")[1:]
     expect(len(sections) == len(ALL), f"a section of {PAGE.name} has no scenario")
     (section,) = [each for each in sections if each.startswith(title)]
     return [block for block in PAGE.blocks if block in section]

@@ -1,4 +1,4 @@
-"""upgrade.py NEW OLD: three nodes are upgraded under load, as UPGRADING.md says.
+"""upgrade.py NEW OLD: three nodes are upgraded under load, as OPERATING.md says.
 
 NEW and OLD are folders with aloft-node. script/parts/check-upgrade gives this a network of its own.
 """

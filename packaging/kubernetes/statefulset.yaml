@@ -3,7 +3,7 @@
 #   kubectl create secret generic aloft-key --from-literal=key="$(openssl rand -hex 32)"
 #   kubectl apply -f statefulset.yaml
 #
-# docs/operating/KUBERNETES.md says how to scale it and how to encrypt its links.
+# docs/operating/OPERATING.md says how to scale it and how to encrypt its links.
 
 # The seeds: all pods, ready or not, because none is ready before they have found each other.
 apiVersion: v1
