@@ -1,4 +1,4 @@
-// The example of docs/guides/MCP-CLUSTER.md, as processes that are killed for real.
+// The example of docs/guides/MCP.md for a cluster, as processes that are killed for real.
 import Aloft
 import Foundation
 import Testing

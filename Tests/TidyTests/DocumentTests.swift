@@ -68,8 +68,8 @@ struct DocumentTests {
     "The examples of the manual are the files that are compiled",
     arguments: [
       ("docs/start/SWIFT.md", "Benchmarks/Examples/example-notes/NotesService.swift"),
-      ("docs/guides/MCP-TUTORIAL.md", "Tests/ToolAuthorTests/Tutorial/OrderService.swift"),
-      ("docs/guides/MCP-TUTORIAL.md", "Tests/ToolAuthorTests/Tutorial/OrderTests.swift"),
+      ("docs/guides/MCP.md", "Tests/ToolAuthorTests/Tutorial/OrderService.swift"),
+      ("docs/guides/MCP.md", "Tests/ToolAuthorTests/Tutorial/OrderTests.swift"),
       ("docs/guides/MCP.md", "Benchmarks/Examples/example-tools/Orders.swift"),
       ("docs/guides/MCP.md", hummingbirdTools + "AccessToken.swift"),
       ("docs/guides/LOGINS.md", "Tests/AloftNodeSessionTests/LoginSample.swift"),

@@ -16,8 +16,6 @@ struct SampleCountTests {
     "SHUTDOWN.md": "its samples run once in a process",
     "THREADS.md": "its samples wait for other threads",
     "TUNING.md": "the bench measures its packer",
-    "MCP-CLUSTER.md": "instruction-probe counts a tool call on a cluster",
-    "MCP-TUTORIAL.md": "its tools spend their time in SQLite",
   ]
 
   /// Without white space, because the formatter breaks lines at other places.

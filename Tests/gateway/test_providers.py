@@ -9,7 +9,7 @@ from stub_server import Stub, Web
 from test_jwt import AUDIENCE, ISSUER, public, signed
 from test_signin import DOCUMENT, TRUST
 
-GUIDE = HERE.parent.parent / "docs/guides/MCP-GATEWAY-PROVIDERS.md"
+GUIDE = HERE.parent.parent / "docs/guides/MCP-GATEWAY-TEAMS.md"
 URL = "https://tools.example.com/mcp"
 UUID = "aaaaaaaa-bbbb-cccc-dddd-eeeeeeeeeeee"
 POLICY = {name: {"deny": ["write"]} for name in ["group:guests", "group:/guests", "role:guest"]}

@@ -1,4 +1,4 @@
-"""Marked secrets, on each way out of the gateway that docs/reference/GATEWAY.md lists."""
+"""Marked secrets, on each way out of the gateway that MCP-GATEWAY-TEAMS.md lists."""
 
 import io
 import json

@@ -37,13 +37,11 @@ SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
         "options: NodeOptions, session: Session, server: HTTPServer, database: any Service",
     ),
     "MAILBOXES.md": ("", "orders: AsyncMailbox, later: AsyncMailbox"),
-    "MCP-CLUSTER.md": (
-        "AloftMCP AloftNode",
+    "MCP.md": (
+        "AloftHTTP AloftMCP AloftNode",
         "options: NodeOptions, node: Node, server: ToolServer, "
         "render: @escaping @Sendable (String) async throws -> Void",
     ),
-    "MCP-TUTORIAL.md": ("AloftMCP", ""),
-    "MCP.md": ("AloftHTTP AloftMCP", "server: ToolServer"),
     "SESSIONS.md": ("AloftNode", ""),
     "SHUTDOWN.md": ("", "connection: AsyncConnection, listener: Listener"),
     "THREADS.md": ("", "loop: EventLoop"),
