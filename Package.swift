@@ -565,7 +565,7 @@ let restTier: [Target] =
 
 let package = Package(
   name: "aloft",
-  // docs/start/CHOOSING.md says what each is for.
+  // docs/start/INSTALL.md says what each is for.
   products: [
     .library(name: "Aloft", targets: ["Aloft"]),
     .library(name: "AloftHTTP", targets: ["AloftHTTP"]),

@@ -28,6 +28,7 @@ PROGRAM_PAGES: list[Path] = [
 # The modules and the values that the fragments of a page take for granted.
 SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
     "BACKPRESSURE.md": ("", "address: SocketAddress, orders: Mailbox"),
+    "CONCEPTS.md": ("AloftNode", "node: Node, cart: Session, shows: Entities"),
     "CONNECTIONS.md": ("", "address: SocketAddress"),
     "DEPLOY.md": ("AloftHTTP", "key: [UInt8], url: String, server: HTTPServer"),
     "ENTITIES.md": ("AloftNodeJSON", ""),

@@ -28,7 +28,7 @@ internal import AloftUV
 /// more than its own.
 ///
 /// The tables are those of `NameTable`'s sources (CLHT, 2015; DLHT, 2024; linear hashing, 1980).
-/// `docs/internals/REGISTRY.md` shows that no name outlives its owner.
+/// `docs/internals/ENGINE.md` shows that no name outlives its owner.
 public struct Registry: Sendable {
   let names: Names
   /// That of `names`, for look-ups that are part of programs' own code.
