@@ -21,14 +21,9 @@ struct JoiningStories {
     var options = NodeOptions(name: "b", keys: [Node.key], data: directory)
     options.cluster = "test"
     options.seeds = [seed.address]
-    let made = options
-    let joiner = Guarded<ClusterNode?>(nil)
-    try group.loops[0].execute {
-      let node = try? ClusterNode(made, on: group.loops[0], names: group.names, listener: 0)
-      joiner.with { $0 = node }
-    }
+    let joiner: ClusterNode = try group.startNode(options)
     #expect(eventually { !seed.told.now.messages.isEmpty })
-    let address = try #require(joiner.now).address
+    let address = joiner.address
     // No dial reaches the seed any more, so the next link is the one that it dials itself.
     let links = try seed.on { seed -> Int in
       seed.loop.acceptor.close(0)
@@ -40,7 +35,7 @@ struct JoiningStories {
     #expect(eventually { seed.told.now.up.count > links })
     #expect(eventually { !seed.told.now.messages.isEmpty })
     let stopped = Guarded(false)
-    try group.loops[0].execute { joiner.now?.stop { stopped.with { $0 = true } } }
+    try joiner.loop.execute { joiner.stop { stopped.with { $0 = true } } }
     #expect(eventually { stopped.now })
   }
 }

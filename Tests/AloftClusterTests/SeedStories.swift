@@ -24,24 +24,17 @@ struct SeedStories {
       options.timing = .relaxed
       options.diskReserve = 1 << 20
       change(&options)
-      let (made, loop, names) = (options, group.loops[0], group.names)
-      let begun = Guarded(false)
-      try loop.execute { [node, refusals, isIn] in
-        let member = try? ClusterNode(made, on: loop, names: names, listener: 0)
-        member?.onEvent = { event in
-          if case .joined = event { isIn.with { $0 = true } }
-          guard case .refused(let address, let why) = event else { return }
-          refusals.with { $0.append("\(address): \(why)") }
-        }
-        node.with { $0 = member }
-        begun.with { $0 = true }
+      let member: ClusterNode? = try? group.startNode(options) { [refusals, isIn] event in
+        if case .joined = event { isIn.with { $0 = true } }
+        guard case .refused(let address, let why) = event else { return }
+        refusals.with { $0.append("\(address): \(why)") }
       }
-      #expect(eventually { begun.now })
+      node.with { $0 = member }
     }
 
     func end() {
       let stopped = Guarded(false)
-      group.loops[0].executeUnrefused { [node] in
+      node.now?.loop.executeUnrefused { [node] in
         node.now?.stop { stopped.with { $0 = true } }
       }
       #expect(eventually { stopped.now })

@@ -7,17 +7,12 @@ struct LeaseForecastTests {
     private var forecast: LeaseForecast = .init()
     private var now: UInt64 = 0
     private var received: UInt64 = 0
-    private var accepted: UInt64 = 0
 
-    mutating func needMs(
-      after turnsMs: [UInt64], bytes: UInt64 = 0, connections: UInt64 = 0, members: Int = 3
-    ) -> UInt32 {
+    mutating func needMs(after turnsMs: [UInt64], bytes: UInt64 = 0) -> UInt32 {
       for milliseconds in turnsMs {
         now += milliseconds * 1_000_000
         received += bytes
-        accepted += connections
-        let work = LeaseForecast.Work(bytesReceived: received, connectionsAccepted: accepted)
-        forecast.note(work, membersHeard: members, now: now)
+        forecast.note(bytesReceived: received, now: now)
       }
       return forecast.needMs
     }
@@ -31,15 +26,6 @@ struct LeaseForecastTests {
     #expect(loop.needMs(after: [50, 0, 0, 80], bytes: 65_536) == 450)
     #expect(loop.needMs(after: [3_990]) == 450)
     #expect(loop.needMs(after: [10]) == 0)
-  }
-
-  @Test("Many new connections count only soon after a member is lost")
-  func returningClients() {
-    var loop = Loop()
-    #expect(loop.needMs(after: [10, 10], connections: 64) == 0)
-    #expect(loop.needMs(after: [10, 10], connections: 2, members: 2) == 0)
-    #expect(loop.needMs(after: [10], connections: 64, members: 2) == 400)
-    #expect(loop.needMs(after: [4_000], connections: 64, members: 2) == 0)
   }
 
   @Test("On a store, leases count from the former leader's last write, if that is certain")

@@ -30,6 +30,11 @@ struct NodeProgramTests {
     #expect(try Workbench.run(program.path, []).contains("\(name): ok"))
   }
 
+  @Test("A node works while its program blocks, also on an attached loop")
+  func nodeThread() throws {
+    try node(name: "node_thread", compiler: Workbench.compilers[0])
+  }
+
   @Test("What the example stores on three nodes is there after kill -9 of one")
   func sessionStore() throws {
     let folder = Workbench.root.appendingPathComponent("Benchmarks/Examples/example-sessions-c")

@@ -90,7 +90,7 @@ struct SessionEndStories {
   func neverReady() async throws {
     try await Self.withNode { node in
       let found: Int? = await withCheckedContinuation { continuation in
-        node.eventLoop.engineLoop.executeUnrefused {
+        node.relay.loops.send {
           node.sessionsHere?.whenReady(within: 20) { _ -> Int? in
             nil
           } answer: {
@@ -156,7 +156,7 @@ struct SessionEndStories {
           ended: { code in told.withLock { $0.append("\(name) \(code)") } })
       }
       // In one turn of the loop, so in one entry of the log.
-      node.eventLoop.engineLoop.executeUnrefused {
+      node.relay.loops.send {
         guard let inner = node.sessionsHere else { return }
         for operation in [SessionOperation.publish([7]), .close] {
           let request = SessionRequest(id: made.id, principal: .anyone, operation: operation)
@@ -220,7 +220,7 @@ struct SessionEndStories {
       _ = try await node.sessions.create(options: Self.durable)
       for since in [nil, 0] as [UInt64?] {
         let outcome = await withCheckedContinuation { continuation in
-          node.eventLoop.engineLoop.executeUnrefused {
+          node.relay.loops.send {
             guard let inner = node.sessionsHere, let id = inner.mint() else {
               return continuation.resume(returning: SessionOutcome(.moved))
             }

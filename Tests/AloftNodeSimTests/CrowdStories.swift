@@ -134,12 +134,11 @@ struct CrowdStories {
   /// `check` is called when the node says that it has stopped.
   private func stop(_ host: SimHost, in sim: NodeSim, check: @escaping () -> Void) {
     var hasStopped: Bool = false
-    host.perform { node in
-      node.stop {
-        check()
-        hasStopped = true
-      }
+    host.node?.endpoint.onEnd = { _ in
+      check()
+      hasStopped = true
     }
+    host.perform { $0.stop {} }
     #expect(sim.run(ms: stepMs) { hasStopped })
     host.kill("it has stopped")
   }
@@ -156,18 +155,14 @@ struct CrowdStories {
     _ = create(5_000, in: sim)
     let steps = StepCounter()
     var running: Set<SessionID> = []
-    host.perform {
-      $0.sessions.serve { handling in
-        steps.add(1)
-        if case .started(let id, _, _, _) = handling { #expect(running.insert(id).inserted) }
-        if case .stopped(let id) = handling { #expect(running.remove(id) != nil) }
-      }
+    host.serveSessions { id, _, handling in
+      steps.add(1)
+      if case .started = handling { #expect(running.insert(id).inserted) }
+      if case .stopped = handling { #expect(running.remove(id) != nil) }
     }
     #expect(sim.run(ms: stepMs) { running.count > 4_500 })
-    sim.hosts[0].perform {
-      $0.sessions.serve {
-        if case .started(let id, _, _, _) = $0 { #expect(!running.contains(id)) }
-      }
+    sim.hosts[0].serveSessions { id, _, handling in
+      if case .started = handling { #expect(!running.contains(id)) }
     }
     weigh(1)
     #expect(sim.run(ms: stepMs) { running.count < 200 })

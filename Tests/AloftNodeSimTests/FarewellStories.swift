@@ -30,7 +30,9 @@ struct FarewellStories {
     sim.hosts.map { host in
       var count: Int?
       let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
-      host.perform { count = $0.broadcast(channel: 0, nothing) }
+      host.perform { node in
+        node.endpoint.loops.toProgram { count = node.endpoint.broadcast(channel: 0, nothing) }
+      }
       sim.run(ms: 100) { count != nil }
       return count ?? -1
     }

@@ -73,6 +73,7 @@ struct DocumentTests {
       ("docs/guides/MCP.md", "Benchmarks/Examples/example-tools/Orders.swift"),
       ("docs/guides/MCP.md", hummingbirdTools + "AccessToken.swift"),
       ("docs/guides/LOGINS.md", "Tests/AloftNodeSessionTests/LoginSample.swift"),
+      ("docs/guides/LOGINS.md", "Tests/AloftNodeSessionTests/PasswordSample.swift"),
       ("docs/guides/MCP.md", "Tests/AloftMCPTests/JWTSample.swift"),
     ])
   func examples(document: String, path: String) throws {

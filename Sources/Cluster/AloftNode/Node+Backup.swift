@@ -38,7 +38,7 @@ extension Node {
   /// ```
   /// It contains everything that any node acknowledged before the call, except sessions that exist
   /// only in the memory of one node. The file appears only when it is complete, and replaces an
-  /// older one then. Any thread. The node's loop works on it for a third of a millisecond at a
+  /// older one then. Any thread. The node's thread works on it for a third of a millisecond at a
   /// time.
   /// - Throws: ``NodeFailure`` when the disk is full, the cluster doesn't answer, or another backup
   ///   of this node is under way.
@@ -109,7 +109,7 @@ extension Node {
     try await result { node, promise in node.beginBackup { promise.complete($0) } }
   }
 
-  /// Runs `body` with the node on its loop, and waits for the result.
+  /// Runs `body` with the node on its home loop, and waits for the result.
   private func result<Value: Sendable>(
     of body: @escaping @Sendable (ClusterNode, Promise<Result<Value, NodeError>>) -> Void
   ) async throws -> Value {
@@ -117,7 +117,7 @@ extension Node {
     let result = await Promise<Result<Value, NodeError>>.value(
       ended: .failure(NodeError("the runtime has been shut down: ask another node"))
     ) { promise in
-      eventLoop.engineLoop.executeUnrefused {
+      relay.loops.send {
         guard let node = node.value else {
           return promise.complete(.failure(NodeError("the node has been shut down")))
         }
@@ -168,7 +168,7 @@ public struct BackupBytes: AsyncSequence, Sendable {
       }
       state = .over
       let gone = BackupStep.failed("the runtime has been shut down: ask another node")
-      switch await node.eventLoop.answer(orElse: gone, { source.next() }) {
+      switch await node.relay.loops.answer(orElse: gone, { source.next() }) {
       case .bytes(let bytes):
         state = .begun(source)
         return bytes

@@ -94,7 +94,7 @@ extension Node {
   /// links accepted it; the others had no room. Any thread; suspends.
   public func broadcast(_ bytes: [UInt8], channel: Int = 0) async -> Int {
     let channel = Self.checked(channel)
-    return await onLoop { node in
+    return await onEndpoint { node in
       unsafe bytes.withUnsafeBytes { unsafe node.broadcast(channel: channel, $0) }
     } ?? 0
   }

@@ -1,9 +1,11 @@
 internal import AloftMembership
 
 extension Node {
-  /// On the node's loop: its incarnation, while it may accept requests.
-  package var acceptingIncarnation: Int? {
-    guard let status = carried.value?.status, status.isAccepting else { return nil }
-    return Int(clamping: status.identity.incarnation.rawValue)
+  /// Its incarnation, while it may accept requests.
+  package func acceptingIncarnation() async -> Int? {
+    await onLoop { node in
+      let status: ClusterStatus = node.status
+      return status.isAccepting ? Int(clamping: status.identity.incarnation.rawValue) : nil
+    } ?? nil
   }
 }

@@ -16,8 +16,8 @@ extension Node {
     package let length: Duration
   }
 
-  /// Calls `body` at an interval, with nil while the node's loop doesn't answer. Blocks until the
-  /// node has ended.
+  /// Calls `body` at an interval, with nil while the node's home loop doesn't answer. Blocks until
+  /// the node has ended.
   package func watchLease(everyMilliseconds interval: UInt32, _ body: (Lease?) -> Void) {
     while true {
       let future: Future<Lease?> = askForLease()
@@ -31,7 +31,7 @@ extension Node {
   private func askForLease() -> Future<Lease?> {
     let future = Future<Lease?>()
     let promise = Promise<Lease?>(ended: nil) { future.set($0) }
-    eventLoop.engineLoop.executeUnrefused { [self] in
+    relay.loops.send { [self] in
       promise.complete(
         carried.value.map { node in
           let longest: UInt64 =
@@ -51,7 +51,7 @@ extension Node {
       return false
     }
     return await Promise<Bool>.value(ended: false) { promise in
-      eventLoop.engineLoop.executeUnrefused { [self] in
+      relay.loops.send { [self] in
         carried.value?.probe(member.address) { promise.complete($0 == .refused) }
       }
     }

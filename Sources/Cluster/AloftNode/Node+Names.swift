@@ -11,7 +11,7 @@ extension Node {
   public func onNameConflict(
     _ handler: @escaping @Sendable (_ name: String, _ otherNode: Int) -> Void
   ) async {
-    _ = await onLoop { node in
+    _ = await onEndpoint { node in
       node.reportNameConflicts { handler(String(decoding: $0, as: UTF8.self), Int($1.rawValue)) }
     }
   }

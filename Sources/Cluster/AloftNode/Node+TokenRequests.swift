@@ -19,7 +19,7 @@ extension Node {
     typealias Reply = Result<TokenRequest.Answer, ClientRefusal>
     let node: Carried = carried
     return try await Promise<Reply>.value(ended: .success(request.unanswered)) { promise in
-      eventLoop.engineLoop.executeUnrefused {
+      relay.loops.send {
         guard let listener: ClientListener = node.value?.clientListener else {
           return promise.complete(.failure(.notReady))
         }

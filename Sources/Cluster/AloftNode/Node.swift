@@ -67,7 +67,8 @@ extension Runtime {
 /// message takes one hop, in order for each sender, at most once. **Threads**: any, unless a
 /// comment says otherwise.
 public final class Node: Sendable {
-  /// The event loop of the node's links and callbacks.
+  /// The event loop of the node's callbacks, messages and calls. Its heartbeats, its log and its
+  /// sessions have a thread of their own, which no code of the program can delay.
   public let eventLoop: Aloft.EventLoop
   /// Its name in the cluster, from the options.
   public let name: String
@@ -76,24 +77,26 @@ public final class Node: Sendable {
   package let runtime: Runtime
   private let lastActor = Atomic<UInt64>(0)
   private let options: NodeOptions
-  private let listener: Int
   private let clientListenerNumber: Int?
   private let onEvent: @Sendable (Event) -> Void
   let box = Mutex<Box>(Box())
-  /// The node's sessions while it lives, for code on its loop: the box would need a lock.
-  @safe @exclusivity(unchecked) package nonisolated(unsafe) private(set) var sessionsHere:
-    ClusterSessions?
-  /// The same for any thread. Set once, before `join` returns.
-  @safe @exclusivity(unchecked) nonisolated(unsafe) private(set) var relay: SessionRelay!
-  /// The handlers of its sessions, for code on its loop. They end with those sessions.
-  @safe nonisolated(unsafe) weak var served: Sessions.Known?
+  /// The way to its sessions and its home loop, for any thread. Set once, before `prepare`.
+  @safe @exclusivity(unchecked) package nonisolated(unsafe) private(set) var relay: SessionRelay!
+  /// For code on ``eventLoop``; nil after the node's end.
+  @safe nonisolated(unsafe) private(set) var endpoint: NodeEndpoint?
+  /// The handlers of its sessions, for code on ``eventLoop``.
+  @safe nonisolated(unsafe) var served: Sessions.Handlers = .init()
   let calls: NodeCalls
   let channels = NodeChannels()
   let updates = UpdateTurns()
   private let waiters: Waiters
   private let joining = Waiter()
+  private let ending = Waiter()
   /// Tasks that wait until this node has left.
   private let leaving = Mutex<[Waiter]>([])
+
+  /// The node's sessions while it lives, for code on its home loop.
+  package var sessionsHere: ClusterSessions? { relay.sessions }
 
   /// Any thread: the number of the next actor on this node, for any actor system.
   package func nextActor() -> UInt64 { lastActor.add(1, ordering: .relaxed).newValue }
@@ -104,7 +107,7 @@ public final class Node: Sendable {
     MailboxPrefixes.number(of: UInt8(mailbox.rawValue >> 56))
   }
 
-  /// The node, which only its loop may use: other threads pass it on.
+  /// The node, which only its home loop may use: other threads pass it on.
   struct Box: @unchecked Sendable {
     // @unchecked: see above.
     var node: ClusterNode?
@@ -124,7 +127,6 @@ public final class Node: Sendable {
     eventLoop = runtime.eventLoops[0]
     waiters = Waiters(endingWith: runtime)
     calls = NodeCalls(on: eventLoop.engineLoop)
-    listener = try runtime.claimListener()
     clientListenerNumber = options.sessionListen == nil ? nil : try runtime.claimListener()
   }
 
@@ -133,36 +135,11 @@ public final class Node: Sendable {
   func start(within limit: Duration, _ prepare: @escaping @Sendable (Node) -> Void) async throws {
     do {
       try await eventLoop.run { [self] in
-        let core = eventLoop.engineLoop
-        let node = try ClusterNode(
-          options, on: core, names: runtime.engineNames, listener: UInt16(listener),
-          clientListenerNumber: clientListenerNumber.map { UInt16($0) })
-        node.onEvent = { [weak self] in self?.handle($0) }
-        node.onCancelled = { [calls] call in calls.cancelled(call) }
-        node.callTaker = calls
-        node.departure.stop = { [weak self, unowned node] in
-          guard let self else { return node.stop {} }
-          stop(node) {}
-        }
-        node.departure.onLoopEnds = { [channels] in channels.set(nil) }
-        calls.set(node)
-        channels.set(node)
-        box.withLock { box in
-          box.node = node
-          box.address = node.address
-          box.sessionAddress = node.clientAddress
-          box.isFounder = node.isFounder
-        }
-        sessionsHere = node.sessions
-        relay = node.sessions.relay
-        // Changes from the time before events were reported.
-        owners.table.set(node.core.state.slots)
+        try begin()
         prepare(self)
-        if let end = node.endReason { joining.end(end.text) }
-        if node.hasJoined { joining.end(nil) }
       }
     } catch {
-      await closeListeners()
+      await closeListener()
       throw (error as? NodeError).map { NodeFailure($0.description) } ?? error
     }
     let cancelled = "the task that joined was cancelled"
@@ -181,6 +158,33 @@ public final class Node: Sendable {
     throw NodeFailure(trouble.map { "\(failure): \($0)" } ?? failure)
   }
 
+  /// On ``eventLoop``.
+  private func begin() throws {
+    let loops = NodeLoops(
+      home: try runtime.nodeLoop(), program: eventLoop.engineLoop,
+      all: runtime.eventLoops.map(\.engineLoop))
+    let (endpoint, node, start) = try NodeEndpoint.start(
+      options, on: loops, names: runtime.engineNames,
+      clientListener: clientListenerNumber.map { UInt16($0) })
+    endpoint.onEvent = { [weak self] in self?.handle($0) }
+    endpoint.onCancelled = { [calls] call in calls.cancelled(call) }
+    endpoint.onEnd = { [weak self, calls, channels] _ in
+      calls.set(nil)
+      channels.set(nil)
+      guard let self else { return }
+      (self.endpoint, served) = (nil, Sessions.Handlers())
+      ending.end(nil)
+    }
+    endpoint.callTaker = calls
+    calls.set(endpoint)
+    channels.set(endpoint)
+    (self.endpoint, relay) = (endpoint, start.relay)
+    let started = Box(
+      node: node, address: start.address, sessionAddress: endpoint.clients?.address,
+      isFounder: start.isFounder)
+    box.withLock { $0 = started }
+  }
+
   /// Whether this start of the node founded the cluster.
   public var isFounder: Bool { box.withLock { $0.isFounder } }
 
@@ -197,10 +201,9 @@ public final class Node: Sendable {
       return Carried(node)
     }
     guard node.value != nil else { return }
-    let stopping = Waiter()
-    requestStop(node, Promise(ended: ()) { stopping.end(nil) })
-    _ = await stopping.wait(among: waiters)
-    await closeListeners()
+    relay.loops.send { node.value?.departure.stopNode() }
+    _ = await ending.wait(among: waiters)
+    await closeListener()
   }
 
   /// The same with only a moment for the accepted messages.
@@ -209,33 +212,16 @@ public final class Node: Sendable {
     await shutdown()
   }
 
-  /// A loop that has ended releases the promise at once.
-  private func requestStop(_ node: Carried, _ stopped: Promise<Void>) {
-    eventLoop.engineLoop.executeUnrefused { [self] in
-      if let node = node.value { stop(node) { stopped.complete(()) } }
-    }
-  }
-
-  /// On the node's loop.
-  private func stop(_ node: ClusterNode, then stopped: @escaping () -> Void) {
-    node.departure.flush(.stop) { [self] in
-      sessionsHere = nil
-      node.stop { [calls] in
-        calls.set(nil)
-        stopped()
-      }
-      channels.set(nil)
-    }
-  }
-
   /// Has the runtime's shutdown end the node by `begin`, which must lead to `shutdown`.
   package func endWithRuntime(within limit: Duration, _ begin: @escaping @Sendable () -> Void) async
   {
-    _ = await onLoop { $0.departure.ending = (begin, limit.limitMilliseconds) }
+    _ = await onLoop { node in
+      let loops: NodeLoops = node.endpoint.loops
+      node.departure.ending = ({ loops.toProgram(begin) }, limit.limitMilliseconds)
+    }
   }
 
-  private func closeListeners() async {
-    await runtime.closeListener(listener)
+  private func closeListener() async {
     if let clientListenerNumber { await runtime.closeListener(clientListenerNumber) }
   }
 
@@ -249,7 +235,7 @@ public final class Node: Sendable {
     defer { leaving.withLock { $0.removeAll { $0 === waiter } } }
     let node = carried
     guard node.value != nil else { throw NodeFailure("the node has been shut down") }
-    eventLoop.engineLoop.executeUnrefused {
+    relay.loops.send {
       node.value?.request(.leave) { outcome in
         if let text = outcome.text { waiter.end(text) }
       }
@@ -259,28 +245,37 @@ public final class Node: Sendable {
         + "leave", within: limit,
       among: waiters)
     // The time may be over while a node that has left finishes its traffic.
-    let hasLeft: Bool? = await eventLoop.answer(orElse: nil) { node.value?.departure.hasLeft }
+    let hasLeft: Bool? = await relay.loops.answer(orElse: nil) { node.value?.departure.hasLeft }
     if let end, hasLeft != true { throw NodeFailure(end) }
     await shutdown()
   }
 
   struct Carried: @unchecked Sendable {
-    // @unchecked: passed to the node's loop.
+    // @unchecked: passed to the node's home loop.
     let value: ClusterNode?
     init(_ value: ClusterNode?) { self.value = value }
   }
 
-  /// The node, on its way to its loop. Not inlined: ThreadSanitizer finds it by this name, to
+  /// The node, on its way to its home loop. Not inlined: ThreadSanitizer finds it by this name, to
   /// ignore what it can't understand (script/sanitize).
   @inline(never)
   var carried: Carried { box.withLock { Carried($0.node) } }
 
-  /// Runs `body` with the node on its loop; nil after the node's end.
+  /// Runs `body` with the node on its home loop; nil after the node's end.
   func onLoop<Value: Sendable>(
     _ body: @escaping @Sendable (ClusterNode) -> Value
   ) async -> Value? {
     let node = carried
-    return await eventLoop.answer(orElse: nil) { node.value.map(body) }
+    return await relay.loops.answer(orElse: nil) { node.value.map(body) }
+  }
+
+  /// Runs `body` with the node's endpoint on ``eventLoop``; nil after the node's end.
+  package func onEndpoint<Value: Sendable>(
+    _ body: @escaping @Sendable (NodeEndpoint) -> Value
+  ) async -> Value? {
+    await Promise.value(ended: nil) { promise in
+      eventLoop.engineLoop.executeUnrefused { [self] in promise.complete(endpoint.map(body)) }
+    }
   }
 
   // MARK: The cluster
@@ -317,7 +312,7 @@ public final class Node: Sendable {
     let node = carried
     guard node.value != nil else { throw NodeFailure("the node has been shut down") }
     let answer = Waiter()
-    eventLoop.engineLoop.executeUnrefused {
+    relay.loops.send {
       node.value?.request(request) { answer.end($0.text) }
     }
     if let text = await answer.wait(among: waiters) { throw NodeFailure(text) }
@@ -365,19 +360,17 @@ public final class Node: Sendable {
   private func handle(_ event: NodeEvent) {
     switch event {
     case .joined:
-      // Reported on the node's loop.
-      if carried.value?.isFounder == true { box.withLock { $0.isFounder = true } }
+      if endpoint?.view.isFounder == true { box.withLock { $0.isFounder = true } }
+      updateOwners()
       joining.end(nil)
     case .stopped(let end):
       joining.end(end.text)
       for waiter in leaving.withLock({ $0 }) { waiter.end(end == .left ? nil : end.text) }
-    case .slotsChanged:
-      // Reported on the node's loop.
-      if let inner = carried.value {
-        owners.table.set(inner.core.state.slots)
-      }
+    case .slotsChanged: updateOwners()
     default: break
     }
     onEvent(Event(event))
   }
+
+  private func updateOwners() { if let endpoint { owners.table.set(endpoint.view.state.slots) } }
 }

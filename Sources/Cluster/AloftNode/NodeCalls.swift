@@ -15,7 +15,7 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
   typealias Answer = (_ reply: RawSpan, _ error: NodeCallError?) -> Void
 
   // References are retained here, and used below without reference counting.
-  private var node: ClusterNode?
+  private var node: NodeEndpoint?
   let loop: AloftEngine.EventLoop
   private let links: UnsafeMutablePointer<Unmanaged<LinkTable>?>
   private let handler: UnsafeMutablePointer<Handler?>
@@ -72,7 +72,7 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
   }
 
   /// The node has started, or stopped.
-  func set(_ node: ClusterNode?) {
+  func set(_ node: NodeEndpoint?) {
     self.node = node
     unsafe links.pointee = node.map { unsafe .passUnretained($0.links) }
   }
@@ -274,7 +274,7 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
   @inline(never)
   private func calledOther(_ call: IncomingCall, _ from: UInt8, _ bytes: UnsafeRawBufferPointer) {
     if EntityCalls.has(call.kind), let node {
-      return unsafe node.sessions.entities.called(call, bytes)
+      return unsafe node.formerEntityCalls.called(call, bytes)
     }
     let outer = Node.IncomingCall(call, from: from, self)
     if call.kind == CallKind.traced {

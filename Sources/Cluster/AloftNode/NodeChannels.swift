@@ -51,7 +51,7 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
 
   private let handlers = Mutex<[UInt8: Node.MessageHandler]>([:])
   private let undelivered = Mutex<(@Sendable (Int, Int, Int) -> Void)?>(nil)
-  private weak var node: ClusterNode?
+  private weak var node: NodeEndpoint?
   /// Each queue has at least one that still waits.
   private var waiting: [Route: TurnQueue<Send>] = [:]
   private var early = EarlyMessages()
@@ -92,7 +92,7 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
   }
 
   /// The node has started, or stopped.
-  func set(_ node: ClusterNode?) {
+  func set(_ node: NodeEndpoint?) {
     self.node?.channelTaker = nil
     self.node = node
     node?.channelTaker = self
@@ -104,7 +104,7 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
   // MARK: To others
 
   func put(_ send: Send, on route: Route, within limit: Duration) {
-    guard let node else { return send.end(.stopped) }
+    guard let node, !node.isStopped else { return send.end(.stopped) }
     if waiting[route] == nil, let result = attempt(send, route, node) {
       return send.end(result.error)
     }
@@ -122,7 +122,7 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
   }
 
   /// Nil while it has to wait.
-  private func attempt(_ send: Send, _ route: Route, _ node: ClusterNode) -> Result? {
+  private func attempt(_ send: Send, _ route: Route, _ node: NodeEndpoint) -> Result? {
     unsafe send.bytes.withUnsafeBytes { bytes in
       if !send.isWhole {
         let rest = unsafe UnsafeRawBufferPointer(rebasing: bytes[send.taken...])

@@ -75,14 +75,3 @@ final class Waiters: Sendable {
     open.withLock { $0?[ObjectIdentifier(waiter)] = nil }
   }
 }
-
-extension Aloft.EventLoop {
-  /// The result of `body` on the loop; `fallback` if the loop has ended.
-  func answer<Value: Sendable>(
-    orElse fallback: Value, _ body: @escaping @Sendable () -> Value
-  ) async -> Value {
-    await Promise.value(ended: fallback) { promise in
-      engineLoop.executeUnrefused { promise.complete(body()) }
-    }
-  }
-}

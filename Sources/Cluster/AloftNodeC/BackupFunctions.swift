@@ -14,13 +14,10 @@ public func aloft_node_backup(
 ) -> Int32 {
   unsafe ClusterHandle.with(node) { handle in
     let path = unsafe try givenText(path, "path")
-    try unsafe backupPromise(done, context).begin { promise in
-      try handle.send { _, node in
-        guard let node else { return promise.complete(.failure(.stopped)) }
-        BackupJob.start(node, to: path) { result in
-          promise.complete(result.mapError(\.asAloftError))
-        }
-      }
+    try handle.request { node, promise in
+      BackupJob.start(node, to: path) { promise.complete($0.mapError(\.asAloftError)) }
+    } receive: {
+      unsafe report($0, to: done, context)
     }
   }
 }
@@ -86,16 +83,15 @@ extension aloft_backup {
   }
 }
 
-private func backupPromise(
-  _ done: aloft_backup_done?, _ context: UnsafeMutableRawPointer?
-) -> Promise<Result<BackupSummary, AloftError>> {
-  Promise(ended: .failure(.runtimeClosed)) { result in
-    switch result {
-    case .success(let summary):
-      var backup = aloft_backup(summary)
-      backup.struct_size = MemoryLayout<aloft_backup>.size
-      unsafe done?(Int32(ALOFT_OK), &backup, context)
-    case .failure(let failure): unsafe done?(Int32(failure.report()), nil, context)
-    }
+private func report(
+  _ result: Result<BackupSummary, AloftError>, to done: aloft_backup_done?,
+  _ context: UnsafeMutableRawPointer?
+) {
+  switch result {
+  case .success(let summary):
+    var backup = aloft_backup(summary)
+    backup.struct_size = MemoryLayout<aloft_backup>.size
+    unsafe done?(Int32(ALOFT_OK), &backup, context)
+  case .failure(let failure): unsafe done?(Int32(failure.report()), nil, context)
   }
 }

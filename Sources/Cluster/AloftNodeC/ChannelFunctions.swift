@@ -62,7 +62,7 @@ extension ClusterHandle: ChannelTaker {
   }
 
   /// The node, on its own loop.
-  fileprivate func here() throws(AloftError) -> ClusterNode {
+  fileprivate func here() throws(AloftError) -> NodeEndpoint {
     guard isHere else {
       throw .wrongThread(
         "the calling thread is not the node's event loop: use aloft_execute",

@@ -16,15 +16,15 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
   // application's to keep, until it has destroyed the node.
   let loop: EventLoop
   unowned let runtime: RuntimeHandle
-  private var listener = 0
   private var clientListenerNumber: Int?
   let callbacks: NodeCallbacks
   let owners = OwnerTable()
   /// Written before the application has the pointer.
   private(set) var address = ""
-  private(set) var relay: SessionRelay?
+  private(set) var sessionAddress: String = ""
+  private(set) var relay: SessionRelay!
   /// Nil before the beginning and after the end.
-  private(set) var node: ClusterNode?
+  private(set) var node: NodeEndpoint?
   /// Calls that may be given up, by the number that the application has.
   var calls: [UInt64: (call: CallID, answer: AnswerPromise)] = [:]
   let callsNamed = Atomic<UInt64>(0)
@@ -48,34 +48,26 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
   // MARK: The beginning
 
   /// On the loop.
-  func begin(_ options: NodeOptionsGiven) throws(AloftError) {
-    guard !runtime.isEnding else { throw .runtimeClosed }
-    listener = try runtime.claimListener()
-    if options.cluster.sessionListen != nil {
-      do throws(AloftError) {
-        clientListenerNumber = try runtime.claimListener()
-      } catch {
-        runtime.freeListener(listener)
-        throw error
-      }
-    }
-    let node: ClusterNode
-    do throws(NodeError) {
-      node = try ClusterNode(
-        options.cluster, on: loop, names: runtime.names, listener: UInt16(listener),
-        clientListenerNumber: clientListenerNumber.map { UInt16($0) })
+  func begin(_ options: NodeOptionsGiven) throws {
+    guard !runtime.isEnding else { throw AloftError.runtimeClosed }
+    let loops = NodeLoops(home: try runtime.nodeLoop(), program: loop, all: runtime.loops)
+    if options.cluster.sessionListen != nil { clientListenerNumber = try runtime.claimListener() }
+    let (node, start): (NodeEndpoint, ClusterNode.Start)
+    do {
+      (node, _, start) = try NodeEndpoint.start(
+        options.cluster, on: loops, names: runtime.names,
+        clientListener: clientListenerNumber.map { UInt16($0) })
     } catch {
-      closeListeners()
-      throw error.asAloftError
+      closeListener()
+      throw error
     }
-    self.node = node
-    address = node.address.description
-    relay = node.sessions.relay
-    owners.set(node.core.state.slots)
+    (self.node, relay) = (node, start.relay)
+    address = start.address.description
+    sessionAddress = node.clients?.address?.description ?? ""
     node.onEvent = { [self] event in handle(event) }
     node.channelTaker = self
-    node.departure.stop = { [self] in stop() }
-    node.departure.onLoopEnds = { [self] in
+    node.onEnd = { [self] hasStopped in
+      if hasStopped { return didStop() }
       for done in exchange(&leaving, with: []) { done.complete(.runtimeClosed) }
       stopped.set(false)
     }
@@ -88,14 +80,15 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
       }
       node.onCancelled = { [self] call in unsafe callbacks.cancelled(pointer, call) }
     }
-    // What happened before anybody could be told.
-    if let reason = node.endReason { return handle(.stopped(reason)) }
-    if node.hasJoined { return handle(.joined(node.core.identity)) }
     joinTimer = loop.timers.start(afterMilliseconds: options.joinLimit) { [self] in
       joinTimer = nil
-      guard let node = self.node, !node.hasJoined else { return }
-      end = AloftError(ALOFT_ETIMEDOUT, "it could not join in time: \(node.joiningTrouble)")
-      stop()
+      sendHome { [self] node in
+        guard let node, !node.hasJoined else { return }
+        let failure = AloftError(
+          ALOFT_ETIMEDOUT, "it could not join in time: \(node.joiningTrouble)")
+        loops.toProgram { [self] in end = failure }
+        node.departure.stopNode()
+      }
     }
   }
 
@@ -103,7 +96,7 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
     if case .joined = event { cancelJoinTimer() }
     switch event {
     case .slotsChanged, .joined:
-      if let node { owners.set(node.core.state.slots) }
+      if let node { owners.set(node.view.state.slots) }
     case .stopped(let reason):
       if reason == .left {
         for done in leaving { done.complete(nil) }
@@ -111,7 +104,7 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
       } else {
         end = AloftError(ALOFT_ENODE, reason.text)
       }
-      return stop()
+      return
     default: break
     }
     unsafe callbacks.event(pointer, event)
@@ -124,22 +117,12 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
   // MARK: The end
 
   /// On the loop; `on_stopped` follows when the directory is free.
-  func stop() {
-    node?.departure.flush(.stop) { [self] in
-      node?.stop { [self] in
-        guard node != nil else { return }
-        // Not from within the call that stops it, nor during a call of the application's.
-        loop.executeUnrefused { [self] in didStop() }
-      }
-    }
-  }
+  func stop() { sendHome { $0?.departure.stopNode() } }
 
-  private func closeListeners() {
-    for number in [listener, clientListenerNumber] {
-      guard let number else { continue }
-      loop.acceptor.close(UInt16(number))
-      runtime.freeListener(number)
-    }
+  private func closeListener() {
+    guard let number: Int = clientListenerNumber else { return }
+    loop.acceptor.close(UInt16(number))
+    runtime.freeListener(number)
   }
 
   private func didStop() {
@@ -152,7 +135,7 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
     calls = [:]
     for done in left { done.complete(.stopped) }
     for (_, call) in called { call.answer.complete(.failure(.stopped)) }
-    closeListeners()
+    closeListener()
     hasStopped.store(true, ordering: .releasing)
     unsafe callbacks.stopped(pointer, end)
     stopped.set(true)
@@ -160,11 +143,13 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
 
   /// Leaves, and tells `done` when it has, or why it hasn't.
   func leave(within milliseconds: UInt64, _ done: StatusPromise) {
-    guard let node else { return done.complete(.stopped) }
+    guard node != nil else { return done.complete(.stopped) }
     leaving.append(done)
-    node.request(.leave) { [self] outcome in
-      guard let failure = AloftError(outcome) else { return }
-      giveUp(done, failure)
+    sendHome { [self] node in
+      node?.request(.leave) { [self] outcome in
+        guard let failure = AloftError(outcome) else { return }
+        relay.loops.toProgram { [self] in giveUp(done, failure) }
+      }
     }
     _ = loop.timers.start(
       afterMilliseconds: milliseconds

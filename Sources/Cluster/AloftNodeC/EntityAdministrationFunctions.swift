@@ -20,15 +20,12 @@ extension ClusterHandle {
       @escaping @Sendable (EntityAdministration, @escaping EntityAdministration.Done<Value>)
       -> Void, tell: @escaping @Sendable (Result<Value, AloftError>) -> Void
   ) throws {
-    let answer = Promise<Result<Value, AloftError>>(ended: .failure(.runtimeClosed), tell)
-    try answer.begin { promise in
-      try send { _, node in
-        guard let node else { return promise.complete(.failure(.stopped)) }
+    try request(
+      { node, promise in
         body(EntityAdministration(node.sessions.entities)) {
           promise.complete($0.mapError(\.asAloftError))
         }
-      }
-    }
+      }, receive: tell)
   }
 }
 
@@ -44,7 +41,9 @@ public func aloft_entity_list(
     let done = unsafe try Callback(done, context, "done")
     try handle.administer { administration, over in
       let page: ([EntityName]) -> Void = { names in
-        for each in names { unsafe visit.function(each.kindName, each.name, visit.context) }
+        handle.relay.loops.toProgram {
+          for each in names { unsafe visit.function(each.kindName, each.name, visit.context) }
+        }
       }
       administration.list(kind: kind, page, over)
     } tell: { (result: Result<Void, AloftError>) in

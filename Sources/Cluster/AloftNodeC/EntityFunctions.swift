@@ -80,14 +80,13 @@ public func aloft_entity_call(
       deadline: ClusterNode.monotonicNow() + limitMs * 1_000_000,
       parent: (try? EntityHandle.of(given.caller))?.worker)
     try unsafe AnswerPromise(answered, context).begin { promise in
-      try handle.send { _, node in
-        guard let node else { return promise.complete(.failure(.stopped)) }
-        node.sessions.entities.calls.start(call) { answer in
-          switch answer {
-          case .failure(let error): promise.complete(.failure(error.asAloftError))
-          case .success(let reply):
-            unsafe reply.withUnsafeBytes { unsafe promise.complete(.success(.reply($0))) }
-          }
+      try handle.request { node, answer in
+        node.sessions.entities.calls.start(call) { answer.complete($0.mapError(\.asAloftError)) }
+      } receive: { (result: Result<[UInt8], AloftError>) in
+        switch result {
+        case .failure(let error): promise.complete(.failure(error))
+        case .success(let reply):
+          unsafe reply.withUnsafeBytes { unsafe promise.complete(.success(.reply($0))) }
         }
       }
     }
@@ -215,7 +214,9 @@ private func flush(
 ) -> Int32 {
   unsafe EntityHandle.with(entity) { handle in
     try unsafe StatusPromise(done, context).begin { promise in
-      try handle.worker.flush(form) { promise.complete($0?.asAloftError) }
+      try handle.worker.flush(form) { error in
+        handle.loop.executeSurely { promise.complete(error?.asAloftError) }
+      }
     }
   }
 }
@@ -226,7 +227,7 @@ public func aloft_entity_complete(_ entity: OpaquePointer!, _ status: Int32) -> 
     guard status <= 0 else {
       throw AloftError(ALOFT_EINVAL, "status must be 0 or a negative code, not \(status)")
     }
-    handle.worker.home.executeSurely { handle.finish(status) }
+    handle.loop.executeSurely { handle.complete(status) }
   }
 }
 

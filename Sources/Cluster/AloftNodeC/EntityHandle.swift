@@ -12,6 +12,8 @@ final class EntityHandle: OpaqueObject, EntityBehavior, @unchecked Sendable {
   let name: UnsafeMutablePointer<CChar>?
   var reply: [UInt8] = []
   var userData: UnsafeMutableRawPointer?
+  /// A callback has returned `ALOFT_ENTITY_PENDING`, and the step isn't complete yet.
+  private var isPending: Bool = false
   private let app: Callbacks<aloft_entity_callbacks>
 
   static var parameter: StaticString { "entity" }
@@ -24,7 +26,25 @@ final class EntityHandle: OpaqueObject, EntityBehavior, @unchecked Sendable {
 
   deinit { unsafe free(name) }
 
+  /// The loop of the program's callbacks.
+  var loop: EventLoop { worker.loops.program }
+
+  var queuesSteps: Bool { true }
+
   func perform(_ step: EntityStep) {
+    loop.executeSurely { [self] in
+      var status: Int32 = 0
+      loop.activity.during(worker.loopCall) { status = run(step) }
+      isPending = status == ALOFT_ENTITY_PENDING
+      let answer: EntityAnswer? = isPending ? nil : takeAnswer(for: status)
+      worker.home.executeSurely { [worker] in
+        worker.noteStepBegun()
+        if let answer { worker.finish(answer) }
+      }
+    }
+  }
+
+  private func run(_ step: EntityStep) -> Int32 {
     var status: Int32?
     switch step {
     case .call(let message):
@@ -42,19 +62,26 @@ final class EntityHandle: OpaqueObject, EntityBehavior, @unchecked Sendable {
         }
       unsafe app.functions.on_stop?(pointer, UInt32(number), app.context)
     }
-    if status != ALOFT_ENTITY_PENDING { finish(status ?? 0) }
+    return status ?? 0
   }
 
-  func cancel() { unsafe app.functions.on_cancel?(pointer, app.context) }
+  func cancel() {
+    loop.executeSurely { [self] in
+      if isPending { unsafe app.functions.on_cancel?(pointer, app.context) }
+    }
+  }
 
-  /// On the node's loop.
-  func finish(_ status: Int32) {
+  /// On `loop`: ends a pending step.
+  func complete(_ status: Int32) {
+    guard exchange(&isPending, with: false) else { return }
+    let answer: EntityAnswer = takeAnswer(for: status)
+    worker.home.executeSurely { [worker] in worker.finish(answer) }
+  }
+
+  private func takeAnswer(for status: Int32) -> EntityAnswer {
+    defer { reply = [] }
+    if status == 0 { return .success(reply) }
     let full: EntityError? = status == ALOFT_ELIMIT ? worker.fullOutbox : nil
-    let answer: EntityAnswer =
-      status == 0
-      ? .success(reply)
-      : .failure(full ?? EntityError(.thrown, "the entity's step has returned \(status)"))
-    reply = []
-    worker.finish(answer)
+    return .failure(full ?? EntityError(.thrown, "the entity's step has returned \(status)"))
   }
 }

@@ -9,6 +9,10 @@ struct HeldAttachments {
 
   var isEmpty: Bool { pages.count == 0 }
 
+  func contains(_ number: UInt64) -> Bool {
+    pages[number / Self.pageLength]?[Int(number % Self.pageLength)] != nil
+  }
+
   /// Returns what the number had before. Nil removes it.
   @discardableResult
   mutating func replace(_ number: UInt64, by attachment: AnyObject?) -> AnyObject? {

@@ -12,9 +12,11 @@ public func aloft_node_on_name_conflict(
   _ node: OpaquePointer!, _ told: aloft_name_conflict!, _ context: UnsafeMutableRawPointer!
 ) -> Int32 {
   unsafe ClusterHandle.with(node) { handle in
-    guard unsafe told != nil else { return try handle.ask { $0.reportNameConflicts(to: nil) } }
+    guard unsafe told != nil else {
+      return try handle.askEndpoint { $0.reportNameConflicts(to: nil) }
+    }
     let app = unsafe try Callback<aloft_name_conflict>(told, context, "told")
-    try handle.ask { node in
+    try handle.askEndpoint { node in
       node.reportNameConflicts { name, other in
         unsafe app.function(handle.pointer, name, name.count, UInt32(other.rawValue), app.context)
       }

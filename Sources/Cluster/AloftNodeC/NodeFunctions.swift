@@ -28,14 +28,14 @@ public func aloft_node_leave(
   _ node: OpaquePointer!, _ timeout_ms: UInt32, _ done: aloft_task!,
   _ context: UnsafeMutableRawPointer!
 ) -> Int32 {
-  unsafe sending(node, done, context) { handle, _, promise in
+  unsafe sending(node, done, context) { handle, promise in
     handle.leave(within: timeout_ms == 0 ? 30_000 : UInt64(timeout_ms), promise)
   }
 }
 
 @c @implementation
 public func aloft_node_stop(_ node: OpaquePointer!) -> Int32 {
-  unsafe sending(node, nil, nil) { handle, _, _ in handle.stop() }
+  unsafe sending(node, nil, nil) { handle, _ in handle.stop() }
 }
 
 @c @implementation
@@ -49,34 +49,14 @@ public func aloft_node_destroy(_ node: OpaquePointer!) -> Int32 {
 /// Has `body` run with the node on its loop; `done` is owed a call once that is certain to happen.
 private func sending(
   _ node: OpaquePointer?, _ done: aloft_task?, _ context: UnsafeMutableRawPointer?,
-  _ body: @escaping @Sendable (ClusterHandle, ClusterNode, StatusPromise) -> Void
+  _ body: @escaping @Sendable (ClusterHandle, StatusPromise) -> Void
 ) -> Int32 {
   unsafe ClusterHandle.with(node) { handle in
     try unsafe StatusPromise(done, context).begin { promise in
       try handle.send { handle, node in
-        guard let node else { return promise.complete(.stopped) }
-        body(handle, node, promise)
+        guard node != nil else { return promise.complete(.stopped) }
+        body(handle, promise)
       }
-    }
-  }
-}
-
-extension ClusterHandle {
-  /// Has `body` run on the node's loop: soon, and not during this call.
-  func send(
-    _ body: @escaping @Sendable (ClusterHandle, ClusterNode?) -> Void
-  ) throws(AloftError) {
-    if EventLoop.current === loop, node == nil { throw .stopped }
-    try loop.execute { [self] in body(self, node) }
-  }
-
-  /// Has `body` work with the node and waits for it; see "Asked" in the header.
-  func ask<Value: Sendable>(
-    _ body: @escaping @Sendable (ClusterNode) throws -> Value
-  ) throws -> Value {
-    try loop.done { [self] _ in
-      guard let node else { throw AloftError.stopped }
-      return try body(node)
     }
   }
 }
@@ -85,12 +65,15 @@ private func requesting(
   _ node: OpaquePointer?, _ name: UnsafePointer<CChar>?, _ done: aloft_task?,
   _ context: UnsafeMutableRawPointer?, _ request: (String) throws -> ClusterRequest
 ) -> Int32 {
-  returning {
-    let request = try request(unsafe try givenText(name, "name"))
-    return unsafe Int(
-      sending(node, done, context) { _, node, promise in
-        node.request(request) { promise.complete(AloftError($0)) }
-      })
+  unsafe ClusterHandle.with(node) { handle in
+    let request: ClusterRequest = try request(unsafe try givenText(name, "name"))
+    try handle.request { node, promise in
+      node.request(request) {
+        promise.complete(AloftError($0).map { .failure($0) } ?? .success(()))
+      }
+    } receive: { (result: Result<Void, AloftError>) in
+      unsafe done?(completing { try result.get() }, context)
+    }
   }
 }
 

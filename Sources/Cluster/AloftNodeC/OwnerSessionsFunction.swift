@@ -19,14 +19,18 @@ public func aloft_node_sessions_as_owner(
       throw AloftError.wrongThread(
         "this needs the node's loop: call it in on_started", isLogged: !handle.loop.hasEnded)
     }
-    guard let inner: ClusterSessions = handle.node?.sessions else { throw AloftError.stopped }
-    guard let session: SessionID = unsafe try inner.keys?.id(text: givenText(id, "id")) else {
+    guard let endpoint: NodeEndpoint = handle.node else { throw AloftError.stopped }
+    guard let session: SessionID = unsafe try handle.relay.lastKeys?.id(text: givenText(id, "id"))
+    else {
       throw AloftError(ALOFT_ENOENT, "id isn't that of a session of this cluster")
     }
     let made = SessionsHandle(
       .node(handle, principal: unsafe try principalName(principal)), handle.loop,
       milliseconds: timeout_ms == 0 ? defaultPatience : timeout_ms)
-    made.fence = OwnerFence(of: session, at: inner.owner)
+    // The session may have had other owners since the start that the handler knows of.
+    made.fence =
+      try endpoint.sessionHandler?.fence(of: session)
+      ?? handle.ask { OwnerFence(of: session, at: $0.sessions.owner) }
     return made
   }
 }

@@ -209,7 +209,7 @@ public func aloft_node_session_address(
   _ node: OpaquePointer!, _ text: UnsafeMutablePointer<CChar>!, _ size: Int
 ) -> Int32 {
   unsafe ClusterHandle.with(node) { handle in
-    let address = try handle.ask { $0.clientAddress?.description ?? "" }
+    let address = try handle.ask { _ in handle.sessionAddress }
     unsafe try copy(address, to: text, size)
   }
 }
@@ -217,29 +217,29 @@ public func aloft_node_session_address(
 // MARK: Serving
 
 extension Callbacks<aloft_session_handler> {
-  fileprivate func report(
-    _ handling: SessionHandling, of inner: ClusterNode, _ node: OpaquePointer
-  ) {
-    let sessions = inner.sessions
-    func text(_ id: SessionID) -> String { sessions.keys?.text(id) ?? "" }
+  fileprivate func report(_ handling: SessionHandling, of id: String, _ node: OpaquePointer) {
     let done = SessionOutcome(.done)
     switch handling {
-    case .started(let id, _, let view, let isNew):
-      unsafe withResult(text(id), done, view) {
-        unsafe functions.on_started?(node, $0, isNew ? 1 : 0, context)
+    case .started(_, let contents, let isNew):
+      contents.withView { view in
+        unsafe withResult(id, done, view) {
+          unsafe functions.on_started?(node, $0, isNew ? 1 : 0, context)
+        }
       }
-    case .changed(let id, _, let view):
-      unsafe withResult(text(id), done, view) { unsafe functions.on_changed?(node, $0, context) }
-    case .published(let id, let number):
-      unsafe withResult(text(id), SessionOutcome(.done, result: .event(number)), nil) {
+    case .changed(_, let contents):
+      contents.withView { view in
+        unsafe withResult(id, done, view) { unsafe functions.on_changed?(node, $0, context) }
+      }
+    case .published(let number):
+      unsafe withResult(id, SessionOutcome(.done, result: .event(number)), nil) {
         unsafe functions.on_published?(node, $0, context)
       }
-    case .ended(let id, let isExpired):
-      unsafe withResult(text(id), done, nil) {
+    case .ended(let isExpired):
+      unsafe withResult(id, done, nil) {
         unsafe functions.on_ended?(node, $0, isExpired ? 1 : 0, context)
       }
-    case .stopped(let id):
-      unsafe withResult(text(id), done, nil) { unsafe functions.on_stopped?(node, $0, context) }
+    case .stopped:
+      unsafe withResult(id, done, nil) { unsafe functions.on_stopped?(node, $0, context) }
     }
   }
 }
@@ -251,12 +251,12 @@ public func aloft_node_serve_sessions(
 ) -> Int32 {
   unsafe ClusterHandle.with(node) { handle in
     guard let handler = unsafe handler else {
-      return try handle.ask { $0.sessions.serve(nil) }
+      return try handle.askEndpoint { $0.serveSessions(of: handle.relay, by: nil) }
     }
     let app = unsafe try Callbacks(handler, aloft_session_handler(), context)
-    try handle.ask { node in
-      node.sessions.serve { [weak node] handling in
-        if let node { unsafe app.report(handling, of: node, handle.pointer) }
+    try handle.askEndpoint { endpoint in
+      endpoint.serveSessions(of: handle.relay) { id, _, handling in
+        unsafe app.report(handling, of: handle.relay.lastKeys?.text(id) ?? "", handle.pointer)
       }
     }
   }

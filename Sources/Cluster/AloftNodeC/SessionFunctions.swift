@@ -321,8 +321,8 @@ private func attach(
         handle.complete(promise, outcome, id: id, view)
       }
       handle.keep(as: number, of: access) {
-        if let home = access as? NamedSessionAccess {
-          return home.attach(
+        if let relayed = access as? RelayedSessionAccess {
+          return relayed.attach(
             id, from: first, countsAsUse: countsAsUse, milliseconds: handle.milliseconds, answer,
             callbacks: callbacks, tag: tag)
         }

@@ -66,10 +66,8 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
   /// Access as any principal. Nil for a client, and after the node's end.
   func access(as principal: [UInt8]) -> (any SessionAccess<String>)? {
     guard case .node(let handle, _) = way else { return nil }
-    if loop === handle.loop {
-      return handle.node.map { NamedSessionAccess($0, principal: principal, fence: fence) }
-    }
-    return handle.relay.map { RelayedSessionAccess($0, principal: principal) }
+    if loop === handle.loop, handle.node == nil { return nil }
+    return RelayedSessionAccess(handle.relay, on: loop, principal: principal, fence: fence)
   }
 
   /// Has `body` ask, and complete the promise by what comes of it.
@@ -84,12 +82,6 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
   ) {
     waiting[ObjectIdentifier(promise)] = nil
     promise.complete(.success(SessionReply(outcome: outcome, id: id, view: view)))
-  }
-
-  /// Answers a request for which the node has ended too soon.
-  func abandon(_ promise: SessionPromise) {
-    waiting[ObjectIdentifier(promise)] = nil
-    promise.complete(.failure(.stopped))
   }
 
   /// False once the promise is completed, as by the handle's end.
@@ -120,19 +112,23 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
     // A binding of another language may make new functions for each attachment.
     if callbacks.count >= 64 { callbacks = [:] }
     let made = EventCallbacks { [weak self] tag, number, bytes in
-      guard self?.isOver == false else { return }
+      guard self?.isAttached(tag.number) == true else { return }
       unsafe bytes.withUnsafeBytes {
         unsafe functions.on_event?(number, $0.baseAddress, $0.count, .init(bitPattern: tag.context))
       }
     } ended: { [weak self] tag, code in
-      guard let self, !isOver else { return }
+      guard let self, isAttached(tag.number) else { return }
       forget(tag.number)
       let failure = AloftError(SessionOutcome(code)) ?? .stopped
       unsafe functions.on_ended?(Int32(failure.report()), .init(bitPattern: tag.context))
     }
-    callbacks[key] = made
-    return made
+    let shared: EventCallbacks = (access as? RelayedSessionAccess)?.relaying(made) ?? made
+    callbacks[key] = shared
+    return shared
   }
+
+  /// An event may be on its way from the home loop when its attachment ends.
+  private func isAttached(_ number: UInt64) -> Bool { !isOver && attachments.contains(number) }
 
   /// A node's are detached a part in each turn. A client's must be before it is closed.
   private func detachAll(from access: any SessionAccess<String>) {

@@ -130,8 +130,16 @@ public func aloft_node_statistics_get(
   _ node: OpaquePointer!, _ statistics: UnsafeMutablePointer<aloft_node_statistics>!
 ) -> Int32 {
   unsafe ClusterHandle.with(node) { handle in
-    let counts = try handle.ask {
-      aloft_node_statistics($0.linkStatistics, $0.statistics, $0.sessions.statistics)
+    let counts: aloft_node_statistics = try handle.askEndpoint { endpoint in
+      let (own, messages) = (endpoint.links.statistics, endpoint.statistics)
+      var counts: aloft_node_statistics = try handle.ask {
+        aloft_node_statistics($0.linkStatistics, messages, $0.sessions.statistics)
+      }
+      counts.calls_started += own.callsStarted
+      counts.calls_answered += own.callsAnswered
+      counts.calls_timed_out += own.callsTimedOut
+      counts.answers_late += own.answersLate
+      return counts
     }
     unsafe try write(counts, to: statistics)
   }

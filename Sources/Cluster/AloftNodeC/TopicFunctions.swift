@@ -15,7 +15,7 @@ extension SessionsHandle {
     guard case .node(let handle, _) = way else {
       throw AloftError(ALOFT_EINVAL, "topics need sessions of aloft_node_sessions, not a client's")
     }
-    return TopicRoute(home: handle.loop, milliseconds: milliseconds) { handle.node?.sessions }
+    return TopicRoute(handle.relay, milliseconds: milliseconds)
   }
 
   fileprivate func finder(of text: String) -> SessionEndWatch.Finder {

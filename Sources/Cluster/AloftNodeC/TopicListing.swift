@@ -2,8 +2,8 @@ import AloftCluster
 import AloftEngine
 import Synchronization
 
-/// Passes a list of topics from the node's loop to the program's, page by page, so that a long list
-/// holds neither of them.
+/// Passes a list of topics from the node's home loop to the program's, page by page, so that a long
+/// list holds neither of them.
 final class TopicListing: @unchecked Sendable {
   // @unchecked: `visit` is called on `loop` only.
   typealias Topic = TopicAdministration.Described
@@ -18,7 +18,7 @@ final class TopicListing: @unchecked Sendable {
     (self.loop, self.visit) = (loop, visit)
   }
 
-  /// On the node's loop.
+  /// On the node's home loop.
   func add(_ page: [Topic]) {
     if page.isEmpty { return }
     waiting.withLock { $0 += page }

@@ -6,11 +6,11 @@ import AloftEngine
 import AloftSession
 import CAloft
 
-/// A program's request for a topic. It runs on the node's loop, and is answered exactly once, on
-/// the loop of its handle. The handle answers in its place if it is destroyed first.
+/// A program's request for a topic. It runs on the node's home loop, and is answered exactly once,
+/// on the loop of its handle. The handle answers in its place if it is destroyed first.
 final class TopicRequest<Value>: @unchecked Sendable {
-  // @unchecked: the node's loop writes `value` before it passes on the outcome, and the receiver
-  // reads it only when it has got that outcome.
+  // @unchecked: the node's home loop writes `value` before it passes on the outcome, and the
+  // receiver reads it only when it has got that outcome.
   typealias Answer = (SessionOutcome, Value?) -> Void
   typealias Body = @Sendable (ClusterSessions, _ milliseconds: UInt32, @escaping Answer) -> Void
 
@@ -33,26 +33,14 @@ final class TopicRequest<Value>: @unchecked Sendable {
       receive(Result { () throws(AloftError) in try value(after: SessionReply(reply).outcome) })
     }
     try handle.begin(promise) { [self] handle, _, promise in
-      func ask(_ sessions: ClusterSessions, _ answer: @escaping (SessionOutcome) -> Void) {
+      route.relay.call { [self] sessions, call in
         body(sessions, route.milliseconds) { [self] outcome, found in
           value = found
-          answer(outcome)
+          call.finish(outcome)
         }
-      }
-      func complete(_ outcome: SessionOutcome) {
+      } answer: { [self] outcome, _ in
         if outcome.isDone { beforeSuccess?() }
         handle.complete(promise, outcome, id: "")
-      }
-      if case .node(let node, _) = handle.way, handle.loop !== node.loop {
-        node.relay?.call { sessions, call in
-          ask(sessions) { call.finish($0) }
-        } answer: { outcome, _ in
-          complete(outcome)
-        }
-      } else if let sessions: ClusterSessions = route.sessions() {
-        ask(sessions, complete)
-      } else {
-        handle.abandon(promise)
       }
     }
   }

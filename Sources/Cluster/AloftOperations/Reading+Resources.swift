@@ -22,6 +22,9 @@ extension Reading {
       .level(
         "session_key_bytes", resources.keyBytes,
         "Bytes of callers' idempotency keys, which are part of the uncounted bytes."),
+      Reading(
+        name: "aloft_lease_seconds", value: .level(Double(resources.leaseMs) / 1e3),
+        help: "The length of this node's lease. A failover takes about as long."),
       .level("topics", resources.statistics.topics, "Topics in this node's memory."),
       .level(
         "topic_history_bytes", resources.statistics.historyBytes,

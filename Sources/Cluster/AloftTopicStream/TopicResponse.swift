@@ -52,7 +52,7 @@ package final class TopicResponse: HTTPDeferredResponse {
   }
 
   package func write(to write: ([UInt8]) async throws -> Void) async throws {
-    let loop: AloftEngine.EventLoop = sources[0].route.home
+    let loop: AloftEngine.EventLoop = sources[0].route.relay.loops.program
     let (parts, sink) = AsyncThrowingStream.makeStream(of: [UInt8].self)
     let relay = RelayedOutput(sink, on: loop)
     let stream = TopicStream(self, [:], to: relay)

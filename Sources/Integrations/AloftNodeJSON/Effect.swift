@@ -171,6 +171,6 @@ extension TypedEntity {
         done(.failure(failure))
       }
     }
-    return { task.cancel() }
+    return { task.cancelElsewhere() }
   }
 }

@@ -133,12 +133,12 @@ final class RecordingBehavior<Value: TypedEntity>: EntityBehavior, Sendable {
     Task { [self] in
       do {
         try await first.record()
-        first.node.eventLoop.executeSurely { [self] in batches.perform(step) }
+        worker.home.executeSurely { [self] in batches.perform(step) }
       } catch {
         // Nothing has run, so a call is repeated unless the first values differ.
         let isFinal: Bool = (error as? SessionFailure)?.code ?? .invalid == .invalid
         let failure = EntityError(isFinal ? .invalid : .unavailable, "\(error)")
-        first.node.eventLoop.executeSurely { [self] in worker.finish(.failure(failure)) }
+        worker.home.executeSurely { [self] in worker.finish(.failure(failure)) }
       }
     }
   }

@@ -45,7 +45,8 @@ public final class Runtime: Sendable {
           + ": keep a reference to it for as long as it should serve, then call shutdown(within:)")
     }
     // A loop's thread can't wait for its own end.
-    guard let loop = AloftEngine.EventLoop.ofThread, group.loops.contains(where: { $0 === loop })
+    guard let loop = AloftEngine.EventLoop.ofThread,
+      group.loops.contains(where: { $0 === loop || $0.tie.loop === loop })
     else { return group.stopAndJoin() }
     group.requestStop()
     Task.detached { [group] in group.stopAndJoin() }
@@ -70,6 +71,9 @@ public final class Runtime: Sendable {
 
   /// The event loops, each on a thread of its own.
   public var eventLoops: [EventLoop] { group.loops.map { EventLoop($0) } }
+
+  /// The loop of the thread for its nodes. Must be called on one of its own loops.
+  package func nodeLoop() throws -> AloftEngine.EventLoop { try group.nodeThread.loop() }
 
   /// Returns the loops in turn.
   public func nextEventLoop() -> EventLoop { EventLoop(group.nextLoop()) }

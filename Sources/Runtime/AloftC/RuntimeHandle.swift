@@ -13,6 +13,7 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
   package let loops: [EventLoop]
   let listeners: Listeners
   package let names: Names
+  private let nodeThread: NodeThread
   /// That of `names`.
   let looker: NameLooker
   /// The addresses of `loops`, for calls that count no reference.
@@ -27,8 +28,10 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
   private let notifier = Atomic<UInt>(0)
 
   private init(
-    _ loops: [EventLoop], _ names: Names, _ options: LoopGroupOptions, _ group: LoopGroup? = nil
+    _ loops: [EventLoop], _ names: Names, _ nodeThread: NodeThread, _ options: LoopGroupOptions,
+    _ group: LoopGroup? = nil
   ) {
+    self.nodeThread = nodeThread
     self.loops = loops
     self.names = names
     looker = names.looker
@@ -43,7 +46,7 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
   convenience init(_ options: LoopGroupOptions) throws(AloftError) {
     try Self.checkProcess()
     let group = try LoopGroup(options)
-    self.init(group.loops, group.names, options, group)
+    self.init(group.loops, group.names, group.nodeThread, options, group)
     // The threads are joined before the runtime is freed, so neither this nor the closures below
     // are called later. Holding it would make a circle through the loops.
     group.whenEnded { [unowned self] in didEnd() }
@@ -54,7 +57,7 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
   ) throws(AloftError) {
     try Self.checkProcess()
     let hosted = unsafe try HostedLoop(host: host, options)
-    self.init([hosted.loop], hosted.names, options)
+    self.init([hosted.loop], hosted.names, hosted.nodeThread, options)
     hosted.whenEnded { [unowned self] in didEnd() }
   }
 
@@ -108,6 +111,9 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
   }
 
   /// An index for a listener of a node's own.
+  /// The loop of the thread for its nodes. Must be called on one of its own loops.
+  package func nodeLoop() throws(AloftError) -> EventLoop { try nodeThread.loop() }
+
   package func claimListener() throws(AloftError) -> Int { try listeners.claim() }
 
   package func freeListener(_ index: Int) { listeners.free(index) }

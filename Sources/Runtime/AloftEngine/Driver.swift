@@ -57,6 +57,8 @@ package protocol Driver: AnyObject {
   /// On the loop's thread, between two turns: something waits for the next one, which is to come
   /// without a sleep. False when what is to be written had better not wait for it.
   func expectTurn() -> Bool
+  /// Whether a host runs the loop, and its own callbacks between two turns. Any thread may ask.
+  var isAttached: Bool { get }
   /// Any thread: has the loop take a turn soon.
   func wake()
   /// Ends the driver's run at the end of this turn.
@@ -122,6 +124,8 @@ extension Driver {
 
   /// For listeners that have no queue.
   package func quiesceListener(_ index: UInt16) -> Int { 0 }
+
+  package var isAttached: Bool { false }
 
   /// For those who call nobody between turns.
   package func expectTurn() -> Bool { true }

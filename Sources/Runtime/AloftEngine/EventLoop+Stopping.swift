@@ -14,7 +14,7 @@ extension EventLoop {
   package var hasEnded: Bool { ended.load(ordering: .acquiring) }
 
   /// Whether the runtime's shutdown was requested. A busy loop reaches its first phase much later.
-  @inline(__always) var isShuttingDown: Bool { overdueMs.load(ordering: .relaxed) != .max }
+  @inline(__always) package var isShuttingDown: Bool { overdueMs.load(ordering: .relaxed) != .max }
 
   @inline(__always) var isOverdue: Bool { tick >= overdueMs.load(ordering: .relaxed) }
 
@@ -27,10 +27,13 @@ extension EventLoop {
   /// Asks the loop to close everything and to end its driver's run. Any thread may call this.
   package func requestStop() {
     stopRequested.store(true, ordering: .releasing)
+    tie.loop?.requestStop()
     driver.wake()
   }
 
   func stop() {
+    // The node's loop may have started after the request.
+    if !tie.allowsStop { return tie.loop?.requestStop() ?? () }
     guard !exchange(&iteration.isStopping, with: true) else { return }
     workList.run()
     shutdown.loopEnds()
@@ -72,5 +75,6 @@ extension EventLoop {
     lateWork.begin()
     uncaught?.flush()
     limits.flush()
+    tie.loopEnded()
   }
 }

@@ -44,6 +44,7 @@ package final class EventLoop: @unchecked Sendable {
   /// A runtime uses the holds of its first loop.
   package let holds: ShutdownHolds = .init()
   package private(set) var runtimeHolds: ShutdownHolds?
+  package let tie: NodeLoopTie = .init()
   /// A shutdown or a listener's drain is cutting off clients of this loop.
   let hasCutOffClients: Atomic<Bool> = .init(false)
   /// The time at which a shutdown gives up the broadcasts that are still on their way here.

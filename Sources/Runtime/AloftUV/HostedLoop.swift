@@ -7,6 +7,7 @@ package final class HostedLoop: @unchecked Sendable {
   // @unchecked: made and used on the thread that runs the host's loop.
   package let loop: EventLoop
   package let names: Names
+  package let nodeThread: NodeThread
   private let driver: UVDriver
   private let monitor: StallMonitor?
   private var onEnded: (() -> Void)?
@@ -32,6 +33,7 @@ package final class HostedLoop: @unchecked Sendable {
       driver.stop()
       throw error
     }
+    nodeThread = NodeThread(beside: [loop])
     driver.attach(loop)
     loop.setSiblings([loop])
     loop.uncaught = UncaughtErrors()
@@ -45,6 +47,7 @@ package final class HostedLoop: @unchecked Sendable {
   package func whenEnded(_ action: @escaping () -> Void) {
     driver.whenClosed { [self] in
       loop.end()
+      nodeThread.stopAndJoin()
       monitor?.stop()
       loop.leaveThread()
       loop.forgetSiblings()

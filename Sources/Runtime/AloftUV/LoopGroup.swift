@@ -40,6 +40,7 @@ package final class LoopGroup: @unchecked Sendable {
   package let loops: [EventLoop]
   package let names: Names
   package let monitor: StallMonitor?
+  package let nodeThread: NodeThread
   package let uncaught: UncaughtErrors = .init()
   package let limits: LimitLog
   package let options: LoopGroupOptions
@@ -95,6 +96,7 @@ package final class LoopGroup: @unchecked Sendable {
     for loop in loops { (loop.uncaught, loop.limits) = (uncaught, limits) }
     names = Names(loops: loops)
     monitor = options.monitor(of: names)
+    nodeThread = NodeThread(beside: loops)
     self.loops = loops
     self.drivers = drivers
     try start()
@@ -216,6 +218,10 @@ package final class LoopGroup: @unchecked Sendable {
   }
 
   private func start() throws(AloftError) {
+    // A thread that a loop started later would inherit the loop's processor and descriptor table,
+    // and its wake-up descriptor would be missing from the other tables. If this fails, so does
+    // the start of a node.
+    if options.privateDescriptors || !options.processors.isEmpty { nodeThread.startNowOrNever() }
     running.store(loops.count, ordering: .releasing)
     for position in loops.indices {
       let argument = unsafe Unmanaged.passRetained(Start(self, position))
@@ -291,6 +297,7 @@ package final class LoopGroup: @unchecked Sendable {
       _ = unsafe aloft__thread_join(&threads[index])
       if options.privateDescriptors { drivers[index].close() }
     }
+    nodeThread.stopAndJoin()
     monitor?.stop()
     for loop in loops { loop.forgetSiblings() }
   }

@@ -8,7 +8,7 @@ import Synchronization
 package final class UVDriver: Driver, @unchecked Sendable {
   // @unchecked: the shim's loop is used on its own thread only; `wake` is made for any.
   let loop: OpaquePointer
-  private let isHosted: Bool
+  package let isAttached: Bool
   private let isClosed = Atomic<Bool>(false)
   private let wakers = Atomic<Int>(0)
   private var eventLoop: Unmanaged<EventLoop>?
@@ -55,7 +55,7 @@ package final class UVDriver: Driver, @unchecked Sendable {
         .system, errno: -status, unsafe "event loop: \(String(cString: aloft__error_text(status)))")
     }
     unsafe self.loop = unsafe loop
-    isHosted = unsafe host != nil
+    isAttached = unsafe host != nil
     unsafe self.place = unsafe place
     var base: UnsafePointer<UInt8>?
     var bytes: UInt32 = 0
@@ -276,7 +276,7 @@ package final class UVDriver: Driver, @unchecked Sendable {
   }
 
   package func stop() {
-    guard isHosted else {
+    guard isAttached else {
       unsafe aloft__loop_stop(loop)
       return
     }

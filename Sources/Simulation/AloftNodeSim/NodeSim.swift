@@ -34,7 +34,7 @@ package final class NodeSim {
   private var convicted: Set<Incarnation> = []
   private let began: UInt64
 
-  static let key: [UInt8] = Array("the key of a simulated cluster".utf8)
+  package static let key: [UInt8] = Array("the key of a simulated cluster".utf8)
   /// A day in 2027, in nanoseconds since 1970.
   static let wallOffset: UInt64 = 1_800_000_000_000_000_000
   /// The time that a sound cluster gets to become stable.
@@ -139,7 +139,7 @@ package final class NodeSim {
 
   // MARK: For its parts
 
-  var hasAllVoters: Bool {
+  package var hasAllVoters: Bool {
     database != nil || hosts.count < 3 || hosts.allSatisfy { $0.node?.core.voters.count == 3 }
   }
 

@@ -10,7 +10,7 @@ import AloftSystem
 
 /// A simulated machine that runs one node at a time, and starts it again when it has ended.
 package final class SimHost: CustomStringConvertible {
-  /// What a program gets of its process. The first loop is the node's.
+  /// What a program gets of its process. The first loop has the node's endpoint.
   struct Launch {
     let node: ClusterNode
     let loops: [EventLoop]
@@ -34,8 +34,10 @@ package final class SimHost: CustomStringConvertible {
   var isDrained: Bool = false
   /// It has asked to leave.
   var isLeaving: Bool = false
-  /// Called on the node's loop, before its first turn.
+  /// Called on the node's home loop, before its first turn.
   var onLaunch: ((Launch) -> Void)?
+  /// The same on the program's first loop.
+  var onProgramLaunch: ((Launch) -> Void)?
   /// Called when the node has left, instead of replacing it.
   var onLeft: (() -> Void)?
   private var onShutDown: ((ShutdownReport) -> Void)?
@@ -71,7 +73,7 @@ package final class SimHost: CustomStringConvertible {
   var now: UInt64 { sim.world.now &+ process.bootOffset }
   var isFront: Bool { sim.options.hasFrontNode && number == sim.options.nodes - 1 }
   var address: SocketAddress { .ip(host: "127.0.0.1", port: UInt16(7_000 + number)) }
-  var sessionAddress: SocketAddress { .ip(host: "127.0.0.1", port: UInt16(8_000 + number)) }
+  package var sessionAddress: SocketAddress { .ip(host: "127.0.0.1", port: UInt16(8_000 + number)) }
 
   // MARK: Processes
 
@@ -91,25 +93,29 @@ package final class SimHost: CustomStringConvertible {
     var names: Names?
     // The loop calls its names until it ends.
     let loops: [EventLoop] = try sim.makeLoops(sim.options.loops, in: process) { [unowned self] in
-      withExtendedLifetime(names) { checkSlots() }
-      if onShutDown != nil { checkShutdown() }
+      withExtendedLifetime(names) { if onShutDown != nil { checkShutdown() } }
     }
-    let loop: EventLoop = loops[0]
-    let hardware = SimHardware(self, on: loop, in: sim)
-    let node: ClusterNode = try sim.world.driver(of: loop).onThread(of: loop) {
-      Result {
-        let made = Names(loops: loops)
-        names = made
-        let node = try ClusterNode(
-          options(with: hardware), on: loop, names: made, listener: 0, clientListenerNumber: 1)
-        onLaunch?(Launch(node: node, loops: loops, names: made))
-        return node
-      }
-    }.get()
-    let caller = SimCaller(description, .node(node), on: loop, in: sim)
+    let home: EventLoop = try sim.makeLoops(1, in: process) { [unowned self] in checkSlots() }[0]
+    NodeLoopTie.tie(home, to: loops)
+    let hardware = SimHardware(self, on: home, in: sim)
+    let options: NodeOptions = options(with: hardware)
+    let (made, endpoint): (Names, NodeEndpoint) = try run(on: loops[0]) {
+      let (made, all) = (Names(loops: loops), NodeLoops(home: home, program: loops[0], all: loops))
+      return (made, try NodeEndpoint(options, on: all, names: made, clientListener: 0))
+    }
+    names = made
+    let node: ClusterNode = try run(on: home) { try ClusterNode(options, for: endpoint) }
+    let launch = Launch(node: node, loops: loops, names: made)
+    try run(on: home) { onLaunch?(launch) }
+    try run(on: loops[0]) { onProgramLaunch?(launch) }
+    let caller = SimCaller(description, .node(node), on: home, in: sim)
     running = Running(
       node: node, loops: loops, caller: caller, hardware: hardware, startedAt: sim.world.now)
-    node.onEvent = { [unowned self] event in if !caller.isGone { handle(event) } }
+    node.observer = { [unowned self] event in if !caller.isGone { handle(event) } }
+  }
+
+  private func run<Value>(on loop: EventLoop, _ body: () throws -> Value) throws -> Value {
+    try sim.world.driver(of: loop).onThread(of: loop) { Result(catching: body) }.get()
   }
 
   private func options(with hardware: SimHardware) -> NodeOptions {
@@ -142,7 +148,7 @@ package final class SimHost: CustomStringConvertible {
     sim.result.loans += Int(node.sessions.statistics.loans)
     sim.result.shed += Int(node.sessions.statistics.shed[.storage])
     sim.result.recalls += Int(node.sessions.statistics.recalls)
-    sim.world.driver(of: node.loop).kill()
+    for loop in [node.loop] + loops { sim.world.driver(of: loop).kill() }
     sim.world.perform(on: node.loop) { [self] in
       node.stop {
         self.isDying = false
@@ -203,9 +209,17 @@ package final class SimHost: CustomStringConvertible {
     kill("the history is over")
   }
 
-  /// Calls `body` in a turn of the node's loop, if one runs.
+  /// Calls `body` in a turn of the node's home loop, if one runs.
   package func perform(_ body: @escaping (ClusterNode) -> Void) {
     if let node { sim.world.perform(on: node.loop) { body(node) } }
+  }
+
+  /// Sets the program's handler of the sessions that the node serves.
+  package func serveSessions(by handler: @escaping SessionHandlerFeed.Handler) {
+    guard let node else { return }
+    sim.world.perform(on: node.endpoint.loop) {
+      node.endpoint.serveSessions(of: node.sessions.relay, by: handler)
+    }
   }
 
   // MARK: Events

@@ -3,7 +3,7 @@ import AloftLinks
 import AloftMembership
 
 /// The other side of a `Farewell`: what a node does for peers that stop or leave. Used on the
-/// node's home loop only.
+/// program loop only.
 ///
 /// It accepts nothing more of its program for such a peer, and answers the farewell when the peer
 /// has everything that was accepted before. A `MailboxRefusal` is the same for mailboxes alone.
@@ -17,18 +17,13 @@ final class DepartingPeers {
   }
 
   /// It owns this object.
-  private unowned let node: ClusterNode
+  private unowned let node: NodeEndpoint
   private var pending: [Pending] = []
   /// What is still accepted for each node that has begun to depart, and for which incarnation.
   private var notices: [NodeID: (incarnation: Incarnation, admission: LinkAccount.Admission)] = [:]
   private var timer: TimerID?
 
-  init(of node: ClusterNode) { self.node = node }
-
-  /// Whether a linked peer is finishing its traffic, after which it ends the link itself.
-  func isDeparting(_ peer: LinkPeer) -> Bool {
-    peer.isUp && LinkAccount(of: peer, in: node.links).admission != .open
-  }
+  init(of node: NodeEndpoint) { self.node = node }
 
   /// A peer says farewell.
   func called(_ peer: LinkPeer, _ call: IncomingCall) {
@@ -79,17 +74,6 @@ final class DepartingPeers {
   }
 
   func linkDown(_ peer: LinkPeer) { pending.removeAll { $0.peer === peer } }
-
-  /// Forgets the peers that have left or were forgotten: their messages are reported, and later
-  /// ones are refused.
-  func forgetThoseGone() {
-    for peer in node.links.knownPeers where !peer.isUp {
-      guard let member: Member = node.core.state[peer.id], member.incarnation >= peer.incarnation,
-        member.status == .left || member.name != peer.name
-      else { continue }
-      node.links.forget(peer)
-    }
-  }
 
   private func advance() {
     pending = pending.compactMap(advance)

@@ -3,7 +3,7 @@ import AloftEngine
 import AloftLinks
 import AloftMembership
 
-/// Finishes the program's traffic with all peers before a node stops. Used on the node's home loop
+/// Finishes the program's traffic with all peers before a node stops. Used on the program loop
 /// only.
 ///
 /// 1. The gateways drain, so this node's messages for mailboxes are sent first. The monitors of the
@@ -52,7 +52,7 @@ final class Farewell {
   static let patienceMs: UInt64 = 1_000
 
   /// It owns this object.
-  private unowned let node: ClusterNode
+  private unowned let node: NodeEndpoint
   private var visits: [ObjectIdentifier: Visit] = [:]
   /// Peers that this node has found dead, or that have stopped.
   private var dead: [NodeID: Incarnation] = [:]
@@ -66,7 +66,7 @@ final class Farewell {
   /// The node has left, or is about to.
   var isForGood: Bool = false
 
-  init(of node: ClusterNode) { self.node = node }
+  init(of node: NodeEndpoint) { self.node = node }
 
   private var nowMs: UInt64 { node.loop.turnTime / 1_000_000 }
 
@@ -91,7 +91,7 @@ final class Farewell {
   func begin() {
     guard beganMs == nil, !isOver else { return }
     beganMs = nowMs
-    leaver = node.core.identity.incarnation
+    leaver = node.view.identity.incarnation
     advance()
   }
 
@@ -197,7 +197,7 @@ final class Farewell {
   }
 
   private func call(_ peer: LinkPeer) {
-    let kind: Kind = isForGood || node.core.hasStore ? .forGood : .mayReturn
+    let kind: Kind = isForGood || node.view.hasStore ? .forGood : .mayReturn
     let start: CallStart = unsafe node.links.call(
       to: peer, stream: NodeStream.farewells, kind: kind.rawValue,
       UnsafeRawBufferPointer(start: nil, count: 0), timeout: Self.callMs
@@ -226,7 +226,7 @@ final class Farewell {
     let account: LinkAccount = account(peer)
     guard peer.isUp else {
       // The link may come back. A node that has left wouldn't notice the peer's death any more.
-      let isAlive: Bool = node.core.isMember && node.core.state.isCurrent(peer.id, peer.incarnation)
+      let isAlive: Bool = node.view.isMember && node.view.state.isCurrent(peer.id, peer.incarnation)
       return !isAlive || !account.hasUnacknowledged
     }
     let key = ObjectIdentifier(peer)

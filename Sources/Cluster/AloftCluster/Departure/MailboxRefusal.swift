@@ -3,7 +3,7 @@ import AloftLinks
 import AloftMembership
 
 /// Has the peers accept no more messages for this node's mailboxes, whose workers are about to
-/// stop. Calls, channels and this node's own messages go on. Used on the node's home loop only.
+/// stop. Calls, channels and this node's own messages go on. Used on the program loop only.
 ///
 /// Each peer gets a call, which it answers behind the last message that it had accepted
 /// (`DepartingPeers`).
@@ -15,12 +15,12 @@ final class MailboxRefusal: AcceptedWork {
     case failed(atMs: UInt64)
   }
 
-  private weak var node: ClusterNode?
+  private weak var node: NodeEndpoint?
   private let beganMs: UInt64
   private var peers: [LinkPeer] = []
   private var answers: [ObjectIdentifier: Answer] = [:]
 
-  init(of node: ClusterNode?) {
+  init(of node: NodeEndpoint?) {
     self.node = node
     beganMs = (node?.loop.turnTime ?? 0) / 1_000_000
     guard let node, !node.isStopped, node.links.id.rawValue != 0 else { return }
@@ -36,7 +36,7 @@ final class MailboxRefusal: AcceptedWork {
     return peers.count { isAwaited($0, by: node) }
   }
 
-  private func call(_ peer: LinkPeer, from node: ClusterNode) {
+  private func call(_ peer: LinkPeer, from node: NodeEndpoint) {
     let key = ObjectIdentifier(peer)
     let start: CallStart = unsafe node.links.call(
       to: peer, stream: NodeStream.farewells, kind: Farewell.Kind.mailboxes.rawValue,
@@ -51,7 +51,7 @@ final class MailboxRefusal: AcceptedWork {
 
   private func noteFailure(_ key: ObjectIdentifier) { answers[key] = .failed(atMs: nowMs) }
 
-  private func isAwaited(_ peer: LinkPeer, by node: ClusterNode) -> Bool {
+  private func isAwaited(_ peer: LinkPeer, by node: NodeEndpoint) -> Bool {
     let key = ObjectIdentifier(peer)
     let answer: Answer? = answers[key]
     if case .failed(let atMs) = answer, nowMs >= atMs + Farewell.patienceMs { return false }

@@ -8,14 +8,14 @@ import AloftSession
 ///
 /// The node first waits for its program's writes, and for its answers to other nodes' calls. On a
 /// shared store it then leaves, so that the others needn't wait for its lease. With the embedded
-/// log it stays a member, because it returns with its data directory. Its `Farewell` comes last,
-/// also when the program ends the node.
+/// log it stays a member, because it returns with its data directory. The `Farewell` of its
+/// endpoint comes last, also when the program ends the node.
 package final class NodeDeparture: DepartingNode {
   /// Why the node ends.
   package enum Occasion { case stop, leave }
 
   /// Closing files and connections gets this time also after the shutdown's limit.
-  private static let stopMs: UInt64 = 2_000
+  static let stopMs: UInt64 = 2_000
   /// A program may go on writing until the node has stopped, or the cluster may have no quorum.
   private static let writesMsMax: UInt64 = 1_000
   /// As `aloft-node` has it.
@@ -29,17 +29,14 @@ package final class NodeDeparture: DepartingNode {
   /// The shutdown's time limit by the loop's clock, once the node departs.
   private var deadlineMs: UInt64?
   private var isEnding: Bool = false
-  /// Stops the node by way of whoever holds it for the program.
+  /// Replaces the node's orderly stop, for a seeded fault.
   package var stop: (() -> Void)?
   /// The program's own way to end the node, and the time that it may take.
   package var ending: (begin: () -> Void, limitMs: UInt64)?
-  /// Called if the loop ends before the node has stopped.
-  package var onLoopEnds: (() -> Void)?
   /// The node leaves without having been asked to by the program.
   private(set) var isLeaving: Bool = false
-  /// The shutdown is in the phases that wait for all draining mailboxes, so that of a gateway must
-  /// not wait for the end of its link.
-  private(set) var awaitsWorkers: Bool = false
+  /// The incarnation whose farewell has begun.
+  private var leaver: Incarnation?
   /// The cluster has let the node go. It may still be finishing its traffic.
   package private(set) var hasLeft: Bool = false
   /// The node is to stop with only a moment for its traffic.
@@ -58,14 +55,9 @@ package final class NodeDeparture: DepartingNode {
 
   package func acceptedCalls() -> any AcceptedWork { AcceptedCalls(node?.links) }
 
-  package func refuseMailboxMessages() -> any AcceptedWork {
-    awaitsWorkers = true
-    for gateway in node?.gateways ?? [:] { gateway.value.releaseMonitors() }
-    return MailboxRefusal(of: node)
-  }
+  package func refuseMailboxMessages() -> (any AcceptedWork)? { nil }
 
   package func depart(within milliseconds: UInt64) -> UInt64 {
-    awaitsWorkers = false
     let leftMs: UInt64 = min(milliseconds, Self.limitMsMax)
     let writesMs: UInt64 = min(leftMs, Self.writesMsMax)
     let leaveMs: UInt64 = min(leftMs, Self.leaveMsMax)
@@ -76,7 +68,7 @@ package final class NodeDeparture: DepartingNode {
     let spareMs: UInt64 = leftMs - min(leftMs, writesMs + endingMs)
     let entitiesMs: UInt64 = hasWorkers ? max(spareMs, min(leftMs, EntityDrain.limitMs)) : 0
     drainEntities(withinMs: entitiesMs) { [self] in
-      awaitWrites(and: acceptedCalls(), untilMs: nowMs + writesMs) { [self] in
+      awaitAcceptedWork(untilMs: nowMs + writesMs) { [self] in
         if let ending { ending.begin() } else { leave(within: leaveMs) }
       }
     }
@@ -99,32 +91,46 @@ package final class NodeDeparture: DepartingNode {
   func reopenEntities() { if !isEnding { node?.sessions.entities.reopen() } }
 
   private func finishTraffic(_ occasion: Occasion, then next: @escaping () -> Void) {
-    guard let node else { return next() }
-    if occasion == .leave {
-      hasLeft = true
-      node.farewell.isForGood = true
-    }
-    if isHurried { return node.farewell.finish(.init(callsUntilMs: 0, untilMs: nowMs), then: next) }
+    if occasion == .leave { hasLeft = true }
+    guard let node, !node.isStopped else { return next() }
     let callsMs: UInt64 = occasion == .leave ? Farewell.patienceMs : 0
-    let limits = Farewell.Limits(
-      callsUntilMs: deadlineMs ?? nowMs + callsMs,
-      untilMs: max(nowMs, deadlineMs ?? nowMs + Self.flushMsMax))
-    node.farewell.finish(limits, then: next)
+    var limits = Farewell.Limits(callsUntilMs: 0, untilMs: nowMs)
+    if !isHurried {
+      limits.callsUntilMs = deadlineMs ?? nowMs + callsMs
+      limits.untilMs = max(nowMs, deadlineMs ?? nowMs + Self.flushMsMax)
+    }
+    let (endpoint, links): (NodeEndpoint, LinkTable) = (node.endpoint, node.links)
+    endpoint.loops.toProgram { [self, limits] in
+      if occasion == .leave { endpoint.farewell.isForGood = true }
+      endpoint.farewell.finish(limits) { [self] in
+        endpoint.proxy.flush()
+        // The farewell has also ended the entities' new calls, in both directions.
+        endpoint.loops.toHome { [self] in
+          let calls: any AcceptedWork = acceptedCalls()
+          Self.poll(on: links.loop, untilMs: limits.callsUntilMs, then: next) {
+            links.awaitedCalls + calls.countUnfinished() == 0
+          }
+        }
+      }
+    }
   }
 
   /// A leaving node says farewell as soon as it has no slots, while it is still a member.
   func tick() {
     guard let node, let own: Member = node.core.state[node.core.identity.id],
       own.status == .leaving, own.incarnation == node.core.identity.incarnation,
-      !node.core.state.slots.owns(own.id)
+      !node.core.state.slots.owns(own.id), leaver != own.incarnation
     else { return }
     beginFarewell()
   }
 
   /// Ends the program's traffic for good, while the node is still a member.
   package func beginFarewell() {
-    node?.farewell.isForGood = true
-    node?.farewell.begin()
+    leaver = node?.core.identity.incarnation
+    node?.toProgram { endpoint in
+      endpoint.farewell.isForGood = true
+      endpoint.farewell.begin()
+    }
   }
 
   package func loopEnds() {
@@ -132,27 +138,45 @@ package final class NodeDeparture: DepartingNode {
       // No timer fires from here on, so all who wait for the node are answered now.
       node.sessions.stop()
       node.sessions.teardown.finishNow()
-      node.farewell.giveUp()
+      node.endTraffic()
       node.links.failOwnCalls()
       node.giveUpRequests()
     }
     node?.sessions.teardown.finishNow()
-    let told: (() -> Void)? = onLoopEnds
     forgetProgram()
-    told?()
   }
 
   private var nowMs: UInt64 { (node?.loop.turnTime ?? 0) / 1_000_000 }
 
-  private func forgetProgram() { (stop, ending, onLoopEnds) = (nil, nil, nil) }
+  private func forgetProgram() { (stop, ending) = (nil, nil) }
 
-  private func awaitWrites(
-    and calls: any AcceptedWork, untilMs: UInt64, then next: @escaping () -> Void
-  ) {
+  /// Waits for the answers to the calls that have arrived, and then for the program's writes.
+  private func awaitAcceptedWork(untilMs: UInt64, then next: @escaping () -> Void) {
     guard let node, !node.isStopped else { return }
-    let isIdle: Bool = node.sessions.requests.router.isIdle && calls.countUnfinished() == 0
-    if isIdle || nowMs >= untilMs { return next() }
-    after(2) { [self] in awaitWrites(and: calls, untilMs: untilMs, then: next) }
+    let (endpoint, entityCalls): (NodeEndpoint, any AcceptedWork) = (node.endpoint, acceptedCalls())
+    let awaitWrites: () -> Void = {
+      Self.poll(on: node.loop, untilMs: untilMs, then: { if !node.isStopped { next() } }) {
+        node.sessions.requests.router.isIdle && entityCalls.countUnfinished() == 0
+      }
+    }
+    endpoint.loops.toProgram {
+      let calls: any AcceptedWork = endpoint.acceptedCalls()
+      Self.poll(on: endpoint.loop, untilMs: untilMs, then: { endpoint.loops.toHome(awaitWrites) }) {
+        calls.countUnfinished() == 0
+      }
+    }
+  }
+
+  /// On `loop`: calls `next` when `isDone` is true or the time has come, possibly at once.
+  private static func poll(
+    on loop: EventLoop, untilMs: UInt64, then next: @escaping () -> Void,
+    isDone: @escaping () -> Bool
+  ) {
+    if isDone() || loop.turnTime / 1_000_000 >= untilMs { return next() }
+    let timer: TimerID? = loop.timers.start(afterMilliseconds: 2) {
+      poll(on: loop, untilMs: untilMs, then: next, isDone: isDone)
+    }
+    if timer == nil { next() }
   }
 
   private func leave(within milliseconds: UInt64) {
@@ -165,7 +189,8 @@ package final class NodeDeparture: DepartingNode {
     after(milliseconds) { [self] in stopNode() }
   }
 
-  func stopNode() {
+  /// Finishes the node's traffic, and then stops it.
+  package func stopNode() {
     if let stop { stop() } else { flush(.stop) { [node] in node?.stop {} } }
   }
 
@@ -176,7 +201,7 @@ package final class NodeDeparture: DepartingNode {
 }
 
 /// The other nodes' calls that were open at one moment.
-private final class AcceptedCalls: AcceptedWork {
+final class AcceptedCalls: AcceptedWork {
   private let links: LinkTable?
   private let last: UInt64
 

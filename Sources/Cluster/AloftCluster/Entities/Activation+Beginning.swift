@@ -233,7 +233,7 @@ extension Activation {
     case .failure(let error): return error
     case .success(let storage) where worker == nil:
       usedAt = now
-      worker = EntityWorker(of: self, storage.record, on: host.scheduler.loop)
+      worker = EntityWorker(of: self, storage.record, on: host.loops)
       host.workerCount += 1
       kind.workerCount += 1
     case .success: break

@@ -23,6 +23,7 @@ package final class EntityCall: @unchecked Sendable {
   fileprivate var slot: Slot?
   @safe @exclusivity(unchecked) fileprivate var answer: ((EntityAnswer) -> Void)?
   @safe @exclusivity(unchecked) fileprivate var linkCall: CallID?
+  fileprivate var formerCall: FormerEntityCalls.Attempt?
   @safe @exclusivity(unchecked) fileprivate var attemptedAt: UInt64 = 0
   @safe @exclusivity(unchecked) fileprivate var doubtedSince: UInt64?
   /// The answer if its time ends while it waits for another attempt.
@@ -62,9 +63,35 @@ package final class EntityCall: @unchecked Sendable {
 /// Takes this node's calls to the entities' owners. It repeats a call that hasn't run, and one
 /// that may have if that has a key. Used on the node's home loop only.
 package final class EntityCalls {
-  /// The kinds of calls on the program's stream.
+  /// The kinds of calls on the links.
   static var handlerKind: UInt8 { 3 }
   static var operationKind: UInt8 { 4 }
+  /// One attempt of a call at another node.
+  struct Forwarded {
+    let server: NodeID
+    let kind: UInt8
+    let timeout: UInt32
+    /// The call may wait for the link's credit. If it ends there, `unsent` gets the reason.
+    let mayWait: Bool
+
+    func start(
+      in links: LinkTable, _ bytes: UnsafeRawBufferPointer, unsent: @escaping (CallStart) -> Void,
+      answer: @escaping (CallOutcome) -> Void
+    ) -> CallStart {
+      var start: CallStart = .wouldBlock
+      if !mayWait || !BlockedCalls.exist(for: server, in: links),
+        let stream: UInt16 = links.options.answersStream
+      {
+        start = unsafe links.call(
+          to: server, stream: stream, kind: kind, bytes, timeout: timeout, answer)
+      }
+      guard mayWait, case .wouldBlock = start else { return start }
+      return unsafe BlockedCalls.call(
+        to: server, in: links, kind: kind, Array(bytes), timeout: timeout, answer: answer,
+        unsent: unsent)
+    }
+  }
+
   /// As many as may be under way on the links.
   private static var waitingMax: Int { 1 << 16 }
   private static var retriesPerTick: Int { 1_024 }
@@ -107,6 +134,7 @@ package final class EntityCalls {
   /// Also before its start. A call that waits for its turn won't run.
   package func cancel(_ call: EntityCall) {
     if let id: CallID = call.linkCall.take() { links.cancel(id) }
+    if let attempt = call.formerCall.take() { host.formerCalls.cancel(attempt) }
     finish(call, .failure(Self.cancelled))
   }
 
@@ -151,25 +179,24 @@ package final class EntityCalls {
   private func forward(_ request: EntityRequest, of call: EntityCall, to server: NodeID) {
     var writer: ByteWriter = buffer.take()
     request.write(call.name, to: &writer)
-    let timeout = UInt32(clamping: (call.deadline - request.arrivedAt) / 1_000_000 + 1)
-    let kind: UInt8 = call.operation == nil ? Self.handlerKind : Self.operationKind
-    let answer: (CallOutcome) -> Void = { [self] outcome in
-      call.linkCall = nil
-      returned(call, Self.answer(outcome))
-    }
     // A repetition says how old its doubt is, so it must not age in a queue. Deliveries have
     // retries of their own.
-    let mayWait: Bool = call.doubtedSince == nil && call.operation?.isOfDelivery != true
+    let forwarded = Forwarded(
+      server: server, kind: call.operation == nil ? Self.handlerKind : Self.operationKind,
+      timeout: UInt32(clamping: (call.deadline - request.arrivedAt) / 1_000_000 + 1),
+      mayWait: call.doubtedSince == nil && call.operation?.isOfDelivery != true)
+    let unsent: (CallStart) -> Void = { [self] in note($0, of: call) }
+    guard owner.formatVersion >= Forms.causal else {
+      let bytes: [UInt8] = unsafe writer.withBytes { unsafe Array($0) }
+      call.formerCall = host.formerCalls.call(
+        forwarded, bytes, answer: { [self] in returned(call, $0) }, unsent: unsent)
+      return buffer.keep(writer)
+    }
     let start: CallStart = unsafe writer.withBytes { bytes in
-      var start: CallStart = .wouldBlock
-      if !mayWait || !BlockedCalls.exist(for: server, in: links) {
-        start = unsafe links.call(
-          to: server, stream: NodeStream.calls, kind: kind, bytes, timeout: timeout, answer)
+      unsafe forwarded.start(in: links, bytes, unsent: unsent) { [self] outcome in
+        call.linkCall = nil
+        returned(call, Self.answer(outcome))
       }
-      guard mayWait, case .wouldBlock = start else { return start }
-      return unsafe BlockedCalls.call(
-        to: server, in: links, kind: kind, Array(bytes), timeout: timeout, answer: answer
-      ) { [self] in note($0, of: call) }
     }
     buffer.keep(writer)
     note(start, of: call)
@@ -186,7 +213,7 @@ package final class EntityCalls {
     }
   }
 
-  private static func answer(_ outcome: CallOutcome) -> EntityAnswer {
+  static func answer(_ outcome: CallOutcome) -> EntityAnswer {
     switch outcome {
     case .reply(let bytes): .success(unsafe Array(bytes))
     case .failed(EntityError.Code.unhosted.rawValue, _): .failure(.unhosted)

@@ -29,9 +29,12 @@ final class EntityFailures {
 
   /// - Parameter kind: nil if the node doesn't host it.
   func report(_ reason: String, of name: EntityName, _ kind: EntityKind?) {
-    if let onFailure = kind?.options.onFailure { return onFailure(name.name, reason) }
-    host.scheduler.loop.uncaught?.report(
-      UncaughtFailure(.entity, of: 0, named: name.description, Reason(description: reason)))
+    let (onFailure, loop) = (kind?.options.onFailure, host.loops.program)
+    host.loops.toProgram {
+      if let onFailure { return onFailure(name.name, reason) }
+      loop.uncaught?.report(
+        UncaughtFailure(.entity, of: 0, named: name.description, Reason(description: reason)))
+    }
   }
 
   /// Keeps why something in an outbox has failed.

@@ -1,5 +1,5 @@
 import AloftEngine
-package import AloftLinks
+import AloftLinks
 import AloftMembership
 import AloftSession
 
@@ -24,6 +24,8 @@ package final class EntityHost {
   let owner: SessionOwner
   let links: LinkTable
   let scheduler: SessionScheduler
+  let loops: NodeLoops
+  let formerCalls: FormerEntityCalls
   let handovers: EntityHandovers
   let alarms: EntityAlarms
   let writes: EntityWrites
@@ -64,8 +66,12 @@ package final class EntityHost {
 
   init(
     _ owner: SessionOwner, _ reader: OwnerReader, _ requests: RequestDispatcher,
-    _ topics: NodeTopics, _ secret: ClusterSecret, _ links: LinkTable, _ scheduler: SessionScheduler
+    _ topics: NodeTopics, _ secret: ClusterSecret, _ links: LinkTable,
+    _ scheduler: SessionScheduler,
+    _ endpoint: NodeEndpoint
   ) {
+    (loops, formerCalls) = (endpoint.loops, endpoint.formerEntityCalls)
+    formerCalls.homeLinks = links
     self.owner = owner
     self.reader = reader
     self.requests = requests
@@ -112,10 +118,10 @@ package final class EntityHost {
   // MARK: Calls
 
   /// Another node's call.
-  package func called(_ call: IncomingCall, _ bytes: UnsafeRawBufferPointer) {
+  func called(_ call: IncomingCall, _ bytes: UnsafeRawBufferPointer) {
     guard
       let (request, name) = try? unsafe EntityRequest.read(bytes, of: call, now: scheduler.now())
-    else { return refuse(call, .malformed) }
+    else { return links.answer(call, .failure(.malformed)) }
     guard call.kind == EntityCalls.handlerKind else {
       return operations.serve(request, name: EntityName(bytes: unsafe Array(bytes[name])))
     }
@@ -151,17 +157,9 @@ package final class EntityHost {
   }
 
   func answer(_ request: EntityRequest, _ answer: EntityAnswer) {
-    switch (request.caller, answer) {
-    case (.local(let call), _): if !call.isOver { calls.returned(call, answer) }
-    case (.remote(let call), .failure(let error)): refuse(call, error)
-    case (.remote(let call), .success(let reply)):
-      _ = unsafe reply.withUnsafeBytes { unsafe links.reply(to: call, $0) }
-    }
-  }
-
-  private func refuse(_ call: IncomingCall, _ error: EntityError) {
-    _ = unsafe Array(error.text.utf8.prefix(4_096)).withUnsafeBytes {
-      unsafe links.fail(call, code: error.code.rawValue, $0)
+    switch request.caller {
+    case .local(let call): if !call.isOver { calls.returned(call, answer) }
+    case .remote(let call): links.answer(call, answer)
     }
   }
 
@@ -398,9 +396,23 @@ package final class EntityHost {
     for activation in left { activation.abort() }
     writes.tick()
     calls.stop()
+    formerCalls.homeLinks = nil
     // Those that wait find the node stopped, when its end is through.
     nonisolated(unsafe) let waiting: [() -> Void] = draining.take()?.waiting ?? []
     if unsafe waiting.isEmpty { return }
     scheduler.loop.executeUnrefused { for next in unsafe waiting { next() } }
+  }
+}
+
+extension LinkTable {
+  /// Answers another node's call of an entity.
+  func answer(_ call: IncomingCall, _ answer: EntityAnswer) {
+    switch answer {
+    case .success(let bytes): _ = unsafe bytes.withUnsafeBytes { unsafe reply(to: call, $0) }
+    case .failure(let error):
+      _ = unsafe Array(error.text.utf8.prefix(4_096)).withUnsafeBytes {
+        unsafe fail(call, code: error.code.rawValue, $0)
+      }
+    }
   }
 }

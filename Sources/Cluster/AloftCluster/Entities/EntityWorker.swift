@@ -20,7 +20,8 @@ package enum EntityStep: Sendable {
   case stop(EntityStopReason)
 }
 
-/// The program's side of a worker. Called on the node's home loop.
+/// The program's side of a worker. Called on the node's home loop, so it runs the program's code
+/// on another one.
 package protocol EntityBehavior: AnyObject {
   /// Must lead to ``EntityWorker/finish(_:)``, now or later. No other step begins until then.
   func perform(_ step: EntityStep)
@@ -108,7 +109,7 @@ package final class EntityWorker: @unchecked Sendable {
     "this flush can't be resumable, because an ending one came before: make that resumable, too")
 
   package let name: String
-  package let home: EventLoop
+  package let loops: NodeLoops
   private let draft: Mutex<Draft>
   /// Nil once nothing that the worker does has an effect.
   @safe @exclusivity(unchecked) private var activation: Activation?
@@ -122,25 +123,26 @@ package final class EntityWorker: @unchecked Sendable {
   @safe @exclusivity(unchecked) private(set) var isStopping: Bool = false
   @safe @exclusivity(unchecked) private(set) var isCancelled: Bool = false
 
-  init(of activation: Activation, _ record: EntityRecord, on home: EventLoop) {
+  init(of activation: Activation, _ record: EntityRecord, on loops: NodeLoops) {
     self.activation = activation
-    self.home = home
+    self.loops = loops
     name = activation.name.name
     draft = Mutex(Draft(state: record.state, hasAlarm: record.alarmMs != nil))
-    home.notes.noteEntity(loopCall, name: activation.name.bytes)
+    loops.program.notes.noteEntity(loopCall, name: activation.name.bytes)
     behavior = activation.kind.makeBehavior?(self)
   }
 
-  deinit { home.notes.noteEntity(loopCall, name: nil) }
+  deinit { loops.program.notes.noteEntity(loopCall, name: nil) }
 
   /// Stands for this worker in reports of stalls.
   package var loopCall: LoopCall {
     LoopCall(.entity, UInt64(UInt(bitPattern: ObjectIdentifier(self))) & (1 << 56 - 1))
   }
 
-  /// A loop for its handler. The home loop renews the node's lease, so it gets handlers only if
-  /// there is no other.
-  package var handlerLoop: EventLoop { home.siblings.dropFirst().randomElement() ?? home }
+  package var home: EventLoop { loops.home }
+
+  /// A loop for its handler.
+  package var handlerLoop: EventLoop { loops.all.randomElement() ?? loops.program }
 
   // MARK: For the program, on any thread
 
@@ -268,14 +270,14 @@ package final class EntityWorker: @unchecked Sendable {
       (draft.isInAlarm, draft.isResuming, draft.isEnded) = (false, isResuming, false)
       if case .alarm = step { (draft.isInAlarm, draft.hasAlarm) = (true, false) }
     }
-    home.activity.during(loopCall) { behavior?.perform(step) }
+    behavior?.perform(step)
   }
 
   /// The step's result still counts, if it can be stored.
   func cancel() {
     guard !isCancelled else { return }
     isCancelled = true
-    if isPerforming { home.activity.during(loopCall) { behavior?.cancel() } }
+    if isPerforming { behavior?.cancel() }
   }
 
   /// The entity goes on without this worker.

@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// Used on all loops of the runtime.
 final class ClientGate: Sendable {
-  private let home: EventLoop
+  private let loops: [EventLoop]
   private let options: ClientListenerOptions
   /// Connections are encrypted, or plain text is allowed from other machines.
   private let isOpenToAll: Bool
@@ -18,27 +18,27 @@ final class ClientGate: Sendable {
   /// Some of the node's ticks. A home loop that has no time for them is none that serves.
   private static let servedFor: UInt64 = 100_000_000
 
-  init(_ home: EventLoop, _ options: ClientListenerOptions, isOpenToAll: Bool) {
-    self.home = home
+  init(_ loops: [EventLoop], _ options: ClientListenerOptions, isOpenToAll: Bool) {
+    self.loops = loops
     self.options = options
     self.isOpenToAll = isOpenToAll
   }
 
   /// Whether the node serves requests.
   var isServing: Bool {
-    home.machine.now() < servedAt.load(ordering: .relaxed) + Self.servedFor
+    loops[0].machine.now() < servedAt.load(ordering: .relaxed) + Self.servedFor
   }
 
   func served(at time: UInt64) { servedAt.store(time, ordering: .relaxed) }
 
-  /// Connections that are reserved for links and for requests about the node's state. The same
+  /// Connections that are reserved for requests about the node's state. The same
   /// number admits new clients until they are authenticated.
-  private var kept: Int { min(128, max(2, home.options.connectionsMax / 64)) }
+  private var kept: Int { min(128, max(2, loops[0].options.connectionsMax / 64)) }
 
   /// Connections that all listeners of the runtime could still have.
   private var room: Int {
-    let open = Statistics(of: home.siblings.isEmpty ? [home] : home.siblings).open
-    return home.options.connectionsMax - open
+    let open = Statistics(of: loops).open
+    return loops[0].options.connectionsMax - open
   }
 
   /// No more clients are authenticated, unless others leave.

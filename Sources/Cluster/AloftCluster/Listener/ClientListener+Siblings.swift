@@ -1,8 +1,8 @@
 import AloftClientCore
 import AloftEngine
 
-/// What the other loops tell the home loop about their connections. Such a connection is known here
-/// until it is closed there.
+/// What the program's loops tell the home loop about their connections. Such a connection is known
+/// here until it is closed there.
 extension ClientListener {
   func accepted(_ id: ConnectionID, _ address: SocketAddress?, by sibling: SiblingListener) {
     let channel = SiblingChannel(id, address, sibling)

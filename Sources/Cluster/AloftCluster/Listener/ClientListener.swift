@@ -1,5 +1,5 @@
 import AloftClientCore
-package import AloftEngine
+import AloftEngine
 import AloftLinks
 import AloftMembership
 package import AloftSession
@@ -40,10 +40,10 @@ package struct ClientListenerOptions: Hashable, Sendable {
 
 /// The listener for clients of sessions: each node has one, and answers requests for any session.
 ///
-/// Used on the node's home loop only, where the sessions are. The runtime's other loops serve a
-/// part of the connections, see `SiblingListener`.
+/// Used on the node's home loop only, where the sessions are. The program's loops serve the
+/// connections: see `ClientSockets`.
 @safe
-package final class ClientListener: ConnectionHandler, @unchecked Sendable {
+package final class ClientListener: @unchecked Sendable {
   // @unchecked: used on the home loop only.
   let loop: EventLoop
   let options: ClientListenerOptions
@@ -51,15 +51,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   private(set) weak var node: ClusterNode?
   package internal(set) var statistics = ClientListenerStatistics()
   let gate: ClientGate
-  private var tls: ClusterTLSContext?
-  private var siblings: [SiblingListener] = []
-  private lazy var handshakes = unsafe HandshakeTurns(
-    loop, isServing: { [gate] in gate.isServing }
-  ) { [unowned self] in
-    guard let connection = connection($0), !connection.isOver else { return }
-    if case .home(let channel) = connection.channel { unsafe take($1, from: connection, channel) }
-  }
-  private var listener: UInt16?
+  private let sockets: ClientSockets
   var connections: [ConnectionID: ListenerConnection] = [:]
   /// Authenticated connections, in no order.
   var members: [ListenerConnection] = []
@@ -86,78 +78,22 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   /// No client leaves a silent node sooner: see `ClientOptions.silenceMs`.
   static let clientStaysNs: UInt64 = 200_000_000
 
-  init(_ node: ClusterNode, _ options: ClientListenerOptions) throws(LinkError) {
-    self.node = node
-    self.options = options
-    loop = node.loop
+  init(_ node: ClusterNode, _ sockets: ClientSockets) {
+    (self.node, self.sockets, gate) = (node, sockets, sockets.gate)
+    (options, loop) = (node.options.clientListener, node.loop)
     let now: UInt64 = loop.machine.now()
     ticks = ((now, 0), (now, 0))
-    gate = ClientGate(
-      node.loop, options,
-      isOpenToAll: node.options.tls != nil || node.options.plaintextOffLoopback)
-    tls = try ClientListener.context(node.options.tls?.inner)
-    super.init(settings: ClientListener.settings(options))
-    isInternal = true
+    sockets.home.listener = self
     acceptedUntil = now + options.waitMs * 1_000_000
     keys = node.links.keys.keys
     keyTags = keys.map { ClientToken.tag(of: $0) }
   }
 
-  /// For connections on any loop.
-  private static func settings(_ options: ClientListenerOptions) -> ConnectionSettings {
-    var settings = ConnectionSettings()
-    settings.queuedMax = UInt32(options.frameMax) * 2
-    // The loop stops reading from a client that doesn't read.
-    settings.highWater = 256 << 10
-    settings.lowWater = 64 << 10
-    settings.idleTimeout = options.idleMs
-    return settings
-  }
-
-  /// Each loop has a context of its own, because sessions share its memory.
-  private static func context(
-    _ options: TLSOptions?
-  ) throws(LinkError) -> sending ClusterTLSContext? {
-    guard let options else { return nil }
-    return try ClusterTLSContext(options, asksAlways: false)
-  }
-
-  /// Replaces the certificates for new connections.
-  func setTLS(_ options: TLSOptions) throws(LinkError) {
-    tls = try Self.context(options)
-    for sibling in siblings { sibling.setTLS(try Self.context(options)) }
-  }
-
   var sessions: ClusterSessions? { isStopped ? nil : node?.sessions }
 
-  /// Listens on all loops of the runtime: the others begin a moment later. Only the home loop
-  /// listens on a Unix-domain socket, which can't be shared.
-  func listen(
-    on address: SocketAddress, listener: UInt16
-  ) throws(AloftError) -> SocketAddress {
-    let request = ListenRequest(
-      index: listener, address: address, backlog: 1_024, first: true, handOver: false)
-    let bound = try loop.acceptor.listen(request, handler: self)
-    self.listener = listener
-    guard case .ip = bound else { return bound }
-    for other in loop.siblings where other !== loop {
-      guard let relay = sessions?.relay, let lane = relay.lane(of: other) else { continue }
-      let sibling = SiblingListener(other, home: self, relay, lane)
-      do throws(LinkError) {
-        sibling.setTLS(try Self.context(node?.options.tls?.inner))
-      } catch {
-        // Out of memory: the certificates were good a moment ago. The loop stays out.
-        continue
-      }
-      sibling.listen(on: bound, listener: listener, backlog: request.backlog)
-      siblings.append(sibling)
-    }
-    return bound
-  }
-
-  /// With the requests that the other loops have answered.
+  /// With the requests that the program's loops have answered.
   package func currentStatistics() -> ClientListenerStatistics {
-    for sibling in siblings {
+    for sibling in sockets.listeners {
       let reads: UInt64 = sibling.cachedReads.exchange(0, ordering: .relaxed)
       statistics.cachedReads += reads
       statistics.requests += reads
@@ -168,23 +104,10 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   func stop() {
     guard !isStopped else { return }
     isStopped = true
-    if let listener { loop.acceptor.close(listener) }
     for connection in members + connections.values { leave(connection, .notReady) }
-    if let listener { for sibling in siblings { sibling.stop(listener) } }
-    siblings = []
   }
 
   // MARK: Connections
-
-  override package func opened(_ id: ConnectionID) {
-    guard !isStopped else { return loop.connections.reset(id) }
-    guard let channel = gate.accept(id, on: loop, tls, refused: { count($0, $1) }) else { return }
-    let connection = enter(.home(channel))
-    let pointer = unsafe Unmanaged.passUnretained(connection).toOpaque()
-    loop.connections.setContext(id, UInt(bitPattern: pointer))
-    let problem = channel.begin { connection.binding = $0 }
-    if let problem { refuse(connection, problem) }
-  }
 
   /// A client has connected, and has a limited time to authenticate.
   func enter(_ channel: ListenerChannel) -> ListenerConnection {
@@ -199,31 +122,6 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
       refuse(connection, .timedOut)
     }
     return connection
-  }
-
-  private func connection(_ id: ConnectionID) -> ListenerConnection? {
-    guard let pointer = unsafe UnsafeRawPointer(bitPattern: loop.connections.context(id)) else {
-      return nil
-    }
-    return unsafe Unmanaged<ListenerConnection>.fromOpaque(pointer).takeUnretainedValue()
-  }
-
-  override package func received(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) {
-    guard let connection = connection(id), !connection.isOver else { return }
-    guard case .home(let channel) = connection.channel else { return }
-    if channel.isShakingHands { return unsafe handshakes.take(bytes, from: id) }
-    unsafe take(bytes, from: connection, channel)
-  }
-
-  private func take(
-    _ bytes: UnsafeRawBufferPointer, from connection: ListenerConnection, _ channel: ClientChannel
-  ) {
-    let problem = unsafe channel.received(bytes) {
-      connection.binding = $0
-    } _: {
-      unsafe take($0, of: connection)
-    }
-    if let problem, !connection.isOver { refuse(connection, problem) }
   }
 
   /// Handles plain bytes; returns false if they aren't well-formed.
@@ -260,25 +158,16 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
     if let problem { refuse(connection, problem) }
   }
 
-  override package func writable(_ id: ConnectionID) {
-    guard let connection = connection(id), !connection.isOver else { return }
-    if case .home(let channel) = connection.channel { channel.writable() }
-    hasMoreRoom(connection)
-  }
-
   /// The client has read some of what was sent to it.
   func hasMoreRoom(_ connection: ListenerConnection) {
     if !connection.channel.isBlocked, connection.waits == .forItself { goOnSoon(connection) }
   }
 
-  override package func ended(_ id: ConnectionID) { loop.connections.close(id) }
-
-  override package func draining(_ id: ConnectionID) {
+  func draining(_ id: ConnectionID) {
     if let connection = connections[id] { leave(connection, .notReady) }
   }
 
-  override package func closed(_ id: ConnectionID, _ reason: CloseReason) {
-    handshakes.forget(id)
+  func closed(_ id: ConnectionID, _ reason: CloseReason) {
     guard let connection = connections.removeValue(forKey: id) else { return }
     if case .writeStalled = reason { count(.overrun) }
     end(connection)
@@ -294,7 +183,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
     }
     guard told.insert(reason).inserted else { return }
     let place = address.map { "\($0)" } ?? "an unknown address"
-    node?.onEvent?(.clientRefused(address: place, reason))
+    node?.report(.clientRefused(address: place, reason))
   }
 
   /// Sends the reason, counts it, and closes the connection.

@@ -1,16 +1,15 @@
 import AloftClientCore
 import AloftEngine
 
-/// How the listener, on the home loop, reaches a client: on that loop, or through another one.
+/// How the listener, on the home loop, reaches a client: through a loop of the program, or
+/// as a single request.
 enum ListenerChannel {
-  case home(ClientChannel)
   case sibling(SiblingChannel)
   case request(TokenRequestChannel)
 
   /// Nil for a token request, which has no connection of the node's runtime.
   var id: ConnectionID? {
     switch self {
-    case .home(let channel): channel.id
     case .sibling(let channel): channel.id
     case .request: nil
     }
@@ -19,7 +18,6 @@ enum ListenerChannel {
   /// The client's address; nil if it has disconnected.
   var address: SocketAddress? {
     switch self {
-    case .home(let channel): channel.loop.connections.address(of: channel.id, peer: true)
     case .sibling(let channel): channel.address
     case .request: nil
     }
@@ -28,7 +26,6 @@ enum ListenerChannel {
   /// Sends a frame, now or as soon as the client has read the previous ones.
   func send(_ frame: [UInt8]) {
     switch self {
-    case .home(let channel): channel.send(frame)
     case .sibling(let channel): channel.send(frame)
     case .request(let channel): channel.send(frame)
     }
@@ -38,7 +35,6 @@ enum ListenerChannel {
   /// follows.
   var isBlocked: Bool {
     switch self {
-    case .home(let channel): channel.isBlocked
     case .sibling(let channel): channel.isBlocked
     case .request: false
     }
@@ -47,7 +43,6 @@ enum ListenerChannel {
   /// Whether fewer bytes than that are queued. After a false, the caller asks again later.
   func hasQueuedLess(than bytes: Int) -> Bool {
     switch self {
-    case .home(let channel): channel.hasQueuedLess(than: bytes)
     case .sibling(let channel): channel.hasQueuedLess(than: bytes)
     case .request: true
     }
@@ -55,7 +50,6 @@ enum ListenerChannel {
 
   func pauseReading() {
     switch self {
-    case .home(let channel): channel.loop.reader.pause(channel.id)
     case .sibling(let channel): channel.setPaused(true)
     case .request: break
     }
@@ -63,7 +57,6 @@ enum ListenerChannel {
 
   func resumeReading() {
     switch self {
-    case .home(let channel): channel.loop.reader.resume(channel.id)
     case .sibling(let channel): channel.setPaused(false)
     case .request: break
     }
@@ -72,7 +65,6 @@ enum ListenerChannel {
   /// Sends what is queued, then closes.
   func close() {
     switch self {
-    case .home(let channel): channel.loop.connections.close(channel.id)
     case .sibling(let channel): channel.close()
     case .request(let channel): channel.close()
     }

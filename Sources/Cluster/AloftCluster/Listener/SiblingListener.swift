@@ -4,7 +4,7 @@ import AloftLinks
 import AloftSession
 import Synchronization
 
-/// The part of a listener for clients on another loop than the node's home. It accepts connections
+/// The part of a listener for clients on one loop of the program. It accepts connections
 /// there, encrypts, decrypts, and answers reads from the cache. Other bytes go to the home loop,
 /// and frames come from there, in order.
 @safe
@@ -12,15 +12,17 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
   // @unchecked: everything that changes is used on the loop only. The home loop calls the functions
   // for it, which send jobs.
   private let loop: EventLoop
-  private let home: ClientListener
-  private let relay: SessionRelay
-  private let lane: SessionRelay.Lane
+  private let gate: ClientGate
+  private let lane: LoopLane
+  private let home: ClientSockets.Home
+  /// Nil until a client is authenticated.
+  private var relay: SessionRelay?
   /// The number of requests that were answered here.
   let cachedReads = Atomic<UInt64>(0)
   private var tls: ClusterTLSContext?
   private var connections: [ConnectionID: Connection] = [:]
   private lazy var handshakes = unsafe HandshakeTurns(
-    loop, isServing: { [gate = home.gate] in gate.isServing }
+    loop, isServing: { [gate] in gate.isServing }
   ) { [unowned self] in
     if let connection = connections[$0], !connection.isOver { unsafe take($1, from: connection) }
   }
@@ -47,24 +49,24 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
     init(_ channel: ClientChannel) { self.channel = channel }
   }
 
-  init(_ loop: EventLoop, home: ClientListener, _ relay: SessionRelay, _ lane: SessionRelay.Lane) {
-    self.relay = relay
-    self.lane = lane
-    self.loop = loop
-    self.home = home
-    super.init(settings: home.settings)
+  init(
+    _ lane: LoopLane, _ gate: ClientGate, _ home: ClientSockets.Home,
+    _ settings: ConnectionSettings, _ tls: ClusterTLSContext?
+  ) {
+    (loop, self.lane, self.gate, self.home, self.tls) = (lane.toHome.source, lane, gate, home, tls)
+    super.init(settings: settings)
     isInternal = true
   }
 
-  // MARK: For the home loop
+  // MARK: For other loops
 
   /// Replaces the certificates for new connections; nil for plain text.
   func setTLS(_ tls: sending ClusterTLSContext?) {
     loop.executeUnrefused { self.tls = tls }
   }
 
-  /// Begins to listen on a port on which the home loop listens. If that isn't possible, the other
-  /// loops get all connections.
+  /// Begins to listen on a port on which the program loop listens. If that isn't possible, the
+  /// other loops get all connections.
   func listen(on address: SocketAddress, listener: UInt16, backlog: Int32) {
     let request = ListenRequest(
       index: listener, address: address, backlog: backlog, first: false, handOver: false)
@@ -73,14 +75,15 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
 
   /// Accepts no more connections. Those that are open are closed by `close`.
   func stop(_ listener: UInt16) {
-    loop.executeUnrefused { [self] in
+    EventLoop.withLoop(numbered: loop.number) { [self] loop in
       isStopped = true
       loop.acceptor.close(listener, of: self)
     }
   }
 
   func admit(_ id: ConnectionID, _ grant: ClientGrant) {
-    onConnection(id) { $0.grant = grant }
+    let relay: SessionRelay? = home.listener?.sessions?.relay
+    onConnection(id) { [self] in ($0.grant, self.relay) = (grant, relay) }
   }
 
   func send(_ frame: [UInt8], to id: ConnectionID) {
@@ -129,7 +132,7 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
   // MARK: On the loop
 
   private func atHome(_ body: @escaping @Sendable (ClientListener) -> Void) {
-    lane.toHome.execute { [home] in body(home) }
+    lane.toHome.execute { [home] in home.listener.map(body) }
   }
 
   private func readIfPossible(_ connection: Connection) {
@@ -150,13 +153,16 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
 
   override func opened(_ id: ConnectionID) {
     guard !isStopped else { return loop.connections.reset(id) }
-    let accepted = home.gate.accept(id, on: loop, tls) { reason, address in
+    let accepted = gate.accept(id, on: loop, tls) { reason, address in
       atHome { $0.count(reason, address) }
     }
     guard let channel = accepted else { return }
     connections[id] = Connection(channel)
     let address = loop.connections.address(of: id, peer: true)
-    atHome { [self] in $0.accepted(id, address, by: self) }
+    lane.toHome.execute { [self] in
+      guard let listener: ClientListener = home.listener else { return close(id) }
+      listener.accepted(id, address, by: self)
+    }
     var binding: [UInt8]?
     let problem = channel.begin { binding = $0 }
     pass(id, [], binding, problem)
@@ -180,7 +186,7 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
     } _: {
       unsafe connection.frames.filter($0, into: &plain) { frame in
         guard answers.count < Self.answerBytesMax, let grant,
-          let answer: [UInt8] = unsafe relay.answer(frame, of: grant)
+          let answer: [UInt8] = unsafe relay?.answer(frame, of: grant)
         else { return false }
         answers += answer
         cachedReads.add(1, ordering: .relaxed)

@@ -10,7 +10,7 @@ import AloftQueue
 ///
 ///     [ mailbox 8 ] [ reason 1 ]
 final class RemoteMonitors: @unchecked Sendable {
-  // @unchecked: used on the home loop only.
+  // @unchecked: used on the program loop only.
   private struct Watchers {
     var all: [EndWatch] = []
     /// Cancelled ones are removed whenever their number has doubled.
@@ -73,9 +73,9 @@ final class RemoteMonitors: @unchecked Sendable {
   /// - Parameter prefix: that of the peer's mailboxes in this process.
   func serve(_ mailbox: MailboxID, prefix: UInt8) {
     guard served[mailbox] == nil else { return }
-    let home: EventLoop = links.loop
+    let loop: EventLoop = links.loop
     let watch = EndWatch { [weak self] reason in
-      home.executeUnrefused { [self] in self?.report(mailbox, reason, prefix: prefix) }
+      loop.executeUnrefused { [self] in self?.report(mailbox, reason, prefix: prefix) }
     }
     served[mailbox] = watch
     EndWatch.monitor(mailbox, watch)

@@ -35,28 +35,32 @@ extension ClusterNode {
       links.wantHeartbeats(everyMilliseconds: UInt16(clamping: interval / 1_000_000))
     case .joined(let identity): joined(identity)
     case .memberUp(let id, let incarnation):
-      if news.up(id, incarnation) { onEvent?(.up(id, incarnation)) }
+      if news.up(id, incarnation) { report(.up(id, incarnation)) }
     case .memberSuspected(let id, let incarnation):
-      if news.isKnown(id, incarnation) { onEvent?(.suspected(id, incarnation)) }
+      if news.isKnown(id, incarnation) { report(.suspected(id, incarnation)) }
     case .memberCleared(let id, let incarnation):
-      if news.isKnown(id, incarnation) { onEvent?(.cleared(id, incarnation)) }
+      if news.isKnown(id, incarnation) { report(.cleared(id, incarnation)) }
     case .memberDead(let id, let incarnation):
-      farewell.noteDead(id, incarnation)
-      if news.isKnown(id, incarnation) { onEvent?(.dead(id, incarnation)) }
+      foundDead.insert(id)
+      toProgram { $0.farewell.noteDead(id, incarnation) }
+      if news.isKnown(id, incarnation) { report(.dead(id, incarnation)) }
     case .memberDown(let id, let incarnation):
       if !mayDial(id), let address = dialled.removeValue(forKey: id) { dialNoMore(address) }
       lost(id, incarnation)
-      if news.over(id, incarnation) { onEvent?(.down(id, incarnation)) }
+      if news.over(id, incarnation) { report(.down(id, incarnation)) }
     case .memberLeft(let id, let incarnation):
-      departingPeers.noteLeft(id, incarnation)
+      if let peer: LinkPeer = links.peer(id), peer.incarnation == incarnation {
+        LinkAccount(of: peer, in: links).restrict(to: .closed)
+      }
+      toProgram { $0.departingPeers.noteLeft(id, incarnation) }
       lost(id, incarnation)
-      if news.over(id, incarnation) { onEvent?(.left(id, incarnation)) }
+      if news.over(id, incarnation) { report(.left(id, incarnation)) }
     case .slotsChanged(let epoch):
       links.setEpoch(epoch)
-      onEvent?(.slotsChanged(epoch))
+      report(.slotsChanged(epoch))
     case .accepting(let isAccepting):
       if isAccepting, isJoinWithheld { reportJoin(core.identity) }
-      onEvent?(.accepting(isAccepting))
+      report(.accepting(isAccepting))
     case .answered(let token, let outcome): requests.removeValue(forKey: token)?(outcome)
     case .stopped(.left): departure.flush(.leave) { [self] in end(.left) }
     case .stopped(let reason): end(reason)
@@ -71,11 +75,11 @@ extension ClusterNode {
     links.setCluster(identity.cluster)
     // Messages that it sent with its previous identity must not arrive now.
     owed = [:]
-    farewell.noteOwn(identity.incarnation)
     if identity.incarnation != links.incarnation { departure.reopenEntities() }
     // From now on the log may send messages, and the others have to know the sender.
     links.setIdentity(id: identity.id, incarnation: identity.incarnation)
     for peer in links.linkedPeers { greet(peer) }
+    toProgram { $0.keep(identity) }
   }
 
   private func startLog(_ identity: NodeIdentity, isFounder: Bool) {
@@ -91,7 +95,7 @@ extension ClusterNode {
     logOptions.reserveBytes = options.diskReserve
     logOptions.entryBytesMax = UInt32(sessions.limits.logEntryBytesMax)
     if let entries = options.snapshotEntries { logOptions.snapshotEntries = entries }
-    loop.activity.during(LoopCall(.nodeStart)) { openLog(logOptions) }
+    openLog(logOptions)
   }
 
   private func openLog(_ logOptions: RaftLogOptions) {
@@ -105,8 +109,8 @@ extension ClusterNode {
   }
 
   private func joined(_ identity: NodeIdentity) {
-    names.begin()
-    loop.activity.during(LoopCall(.nodeStart)) { store?.write(name: options.name) }
+    toProgram { $0.names.begin() }
+    store?.write(name: options.name)
     // Seeds that aren't members may have gone for good.
     let seeds = asked
     asked = []
@@ -120,9 +124,9 @@ extension ClusterNode {
 
   private func reportJoin(_ identity: NodeIdentity) {
     isJoinWithheld = false
-    onEvent?(.joined(identity))
+    report(.joined(identity))
     for member in news.joined(core.state.living) {
-      onEvent?(.up(member.id, member.incarnation))
+      report(.up(member.id, member.incarnation))
     }
   }
 
@@ -195,23 +199,15 @@ extension ClusterNode {
     lost(id, incarnation)
     if let address = dialled.removeValue(forKey: id) { dialNoMore(address) }
     guard let peer = links.peer(id), peer.incarnation == incarnation else { return }
-    if !departingPeers.isDeparting(peer) { links.close(peer) }
+    if !links.isDeparting(peer) { links.close(peer) }
   }
 
   /// That incarnation is over, or no longer of interest: nothing waits for it.
   private func lost(_ id: NodeID, _ incarnation: Incarnation) {
-    if let peer = links.peer(id) {
-      // The log is behind the link, which leads to a later one.
-      if peer.incarnation > incarnation { return }
-      updateNames(of: peer)
-      // One that has left still answers the program's calls, and so does the node's next process.
-      let isLeaving: Bool = departingPeers.isDeparting(peer) && core.state[id]?.status == .left
-      if isLeaving || peer.inheritedIncarnation == incarnation {
-        return links.failCalls(to: id, incarnation, spared: NodeStream.calls)
-      }
+    toProgram { $0.lost(id, incarnation) }
+    if links.giveUp(id, incarnation, hasLeft: core.state[id]?.status == .left) {
+      metPeers[id] = nil
     }
-    links.failCalls(to: id, incarnation)
-    if let gateway = gateways.removeValue(forKey: id) { close(gateway) }
   }
 
   // MARK: Probes

@@ -76,9 +76,8 @@ extension ClusterNode {
     followSeeds()
     lookAtSpace()
     if let log = options.onVersions { versions.logChanges(in: core, to: log) }
-    tickMailboxes()
     departure.tick()
-    departingPeers.forgetThoseGone()
+    forgetPeersThatAreGone()
     let timersDueAt: UInt64 = sessions.tick()
     clientListener?.tick()
     scheduler.isStirred = false
@@ -89,11 +88,7 @@ extension ClusterNode {
   }
 
   /// A store's log is polled by ticks, which is also how its leader's death is noticed.
-  private var needsEveryTick: Bool {
-    storeLanes != nil || sessions.needsEveryTick
-      || mailboxCalls.values.contains(where: \.needsEveryTick)
-      || gateways.values.contains(where: \.needsEveryTick)
-  }
+  private var needsEveryTick: Bool { storeLanes != nil || sessions.needsEveryTick }
 
   /// Returns false if it wasn't resting.
   func endRest() -> Bool {

@@ -7,37 +7,39 @@ package import AloftMembership
 import AloftSession
 import AloftSystem
 
-/// One node of a cluster: its logic (`ClusterCore`), its links and its log, on one event loop, the
-/// home.
+/// One node of a cluster: its logic (`ClusterCore`), its links and its log, on the home loop. Its
+/// `NodeEndpoint` has all that concerns the program.
 ///
 /// Every call must be made on the home loop, where all callbacks are called; other threads use
-/// `EventLoop.executeUnrefused`. Once it has begun, nothing waits for the disk. It retains itself
+/// `NodeLoops.send`. Once it has begun, nothing waits for the disk. It retains itself
 /// until it has stopped.
 @safe
 package final class ClusterNode: @unchecked Sendable {
   // @unchecked: for closures that go to the home loop; it is used there only.
+  /// What is known of a node when it has begun.
+  package struct Start: Sendable {
+    package let address: SocketAddress
+    package let isFounder: Bool
+    package let relay: SessionRelay
+  }
+
   package let loop: EventLoop
   package let options: NodeOptions
   package internal(set) var core: ClusterCore
-  package var onEvent: ((NodeEvent) -> Void)?
-  /// A call from another node; answer it with `answer` or `refuse`.
-  package var onCall: ((NodeCall, UnsafeRawBufferPointer) -> Void)?
-  /// The caller no longer waits for the answer.
-  package var onCancelled: ((NodeCall) -> Void)?
-  /// Handles calls and makes them; retained until the node has stopped.
-  package var callTaker: CallTaker? {
-    didSet { links.setCallTaker(callTaker) }
-  }
-  /// Handles messages on the application's channels; retained until it is replaced.
-  package var channelTaker: (any ChannelTaker)?
-  /// Handlers of channels may still be set, so acknowledged messages wait for them.
-  package var awaitsHandlers: Bool = false { didSet { links.offerWithheld() } }
+  /// Only the program loop may use it.
+  package let endpoint: NodeEndpoint
+  /// Gets each event at once, on the home loop, before the program does.
+  package var observer: ((NodeEvent) -> Void)?
+  /// The membership that the endpoint has.
+  private var published: (epoch: Epoch, identity: NodeIdentity, isMember: Bool)?
+
   /// It has either a data directory, or connections to a shared store.
   let store: NodeStore?
   let storeLanes: StoreLanes?
   var storeLog: StoreLog?
   weak var storeCopy: StoreCopy?
   package internal(set) var links: LinkTable!
+  var splitter: LinkSplitter!
   package var log: (any NodeLog)?
   var space = DiskSpace()
   var spaceDueAt: UInt64 = .max
@@ -45,19 +47,16 @@ package final class ClusterNode: @unchecked Sendable {
   var pacerTimer: TimerID?
   /// Of the certificates in use; nil without any.
   private(set) var certificateExpiry: CertificateExpiry?
-  let names: RemoteNames
   /// Nil if all seeds are addresses.
   private(set) var seedNames: SeedNames?
   package let sessions: ClusterSessions
   /// The listener for clients of sessions, if there is one.
   package private(set) var clientListener: ClientListener?
-  package private(set) var clientAddress: SocketAddress?
-  /// By number of a node, the mailbox for messages to it.
-  var gateways: [NodeID: NodeGateway] = [:]
-  var prefixes = MailboxPrefixes()
-  var deferredPosts: [ObjectIdentifier: DeferredPosts] = [:]
-  var mailboxCalls: [ObjectIdentifier: MailboxCalls] = [:]
-  var remoteMonitors: [ObjectIdentifier: RemoteMonitors] = [:]
+  /// By number, the peers whose links the core knows of.
+  var metPeers: [NodeID: LinkPeer] = [:]
+  /// The peers that the endpoint was told are dead.
+  var foundDead: Set<NodeID> = []
+  var programWatch: ProgramWatch
   var strangers: [UInt64: LinkPeer] = [:]
   var strangersMet: UInt64 = 0
   var writes: StoreWrites = StoreWrites()
@@ -95,12 +94,8 @@ package final class ClusterNode: @unchecked Sendable {
   package private(set) var endReason: ClusterEnd?
   var whenStopped: [() -> Void] = []
   package let departure: NodeDeparture = .init()
-  private(set) lazy var farewell: Farewell = .init(of: self)
-  private(set) lazy var departingPeers: DepartingPeers = .init(of: self)
   /// The address at which it listens.
   package internal(set) var address: SocketAddress
-  /// Behind a pointer, because a class's variable would be checked for exclusivity at each message.
-  let counts: UnsafeMutablePointer<NodeStatistics>
   private var keeper: ClusterNode?
   /// The directory is free; sockets of links may still be closing.
   private var hasFinished = false
@@ -109,28 +104,19 @@ package final class ClusterNode: @unchecked Sendable {
 
   /// Opens the directory, listens, and begins to found a cluster, to join one, or to rejoin.
   /// `joined` follows, or `stopped` with the reason.
-  /// - Parameters:
-  ///   - listener: an unused number of the loop's listeners.
-  ///   - clientListenerNumber: another one, for clients of sessions.
-  package init(
-    _ options: NodeOptions, on loop: EventLoop, names: Names, listener: UInt16,
-    clientListenerNumber: UInt16? = nil
-  ) throws(NodeError) {
-    let outer: LoopCall = loop.activity.call
-    loop.activity.begin(LoopCall(.nodeStart))
-    defer { loop.activity.begin(outer) }
-    try options.checkTexts()
-    try options.checkMembership()
-    try options.checkWriteWaitMax()
-    for seed in options.seeds { try NodeAddress.check(seed, as: "a seed", mayBeName: true) }
-    if let told = options.advertise { try NodeAddress.check(told, as: "this node") }
+  package init(_ options: NodeOptions, for endpoint: NodeEndpoint) throws(NodeError) {
+    let loop: EventLoop = endpoint.loops.home
+    self.endpoint = endpoint
+    programWatch = ProgramWatch(endpoint.loops.all)
     var options = options
     // No disk is as large as that, and sums with it don't overflow.
     options.diskReserve = min(options.diskReserve, 1 << 60)
     self.options = options
     certificateExpiry = options.tls.flatMap { CertificateExpiry($0.inner) }
     self.loop = loop
-    linkMonitor = LinkMonitor(onNews: options.onLinkNews)
+    linkMonitor = LinkMonitor(
+      onNews: options.onLinkNews.map { write in { news in endpoint.loops.toProgram { write(news) } }
+      })
     storeLanes = try StoreLanes(options, on: loop)
     store = storeLanes == nil ? try NodeStore(options.data) : nil
     let former = try store?.read()
@@ -141,23 +127,18 @@ package final class ClusterNode: @unchecked Sendable {
       try store.checkRoom(2 * options.diskReserve)
     }
     address = options.listen
-    self.names = try RemoteNames(names, loop)
-    // After everything that may throw: `deinit` frees it, and isn't called for a partly initialised
-    // node.
-    unsafe counts = .allocate(capacity: 1)
-    unsafe counts.initialize(to: NodeStatistics())
     let seed: UInt64 = loop.machine.randomWord()
-    sessions = ClusterSessions(options, on: loop, hasAllSessions: storeLanes == nil)
+    sessions = ClusterSessions(options, on: endpoint.loops, hasAllSessions: storeLanes == nil)
     // The address isn't known before it is bound, but the core needs one from the beginning.
     core = ClusterCore(
       description: MemberDescription(name: options.name, address: "-"),
       options: options.timing.core,
       seed: seed, start: .found)
-    links = try makeLinks(former)
+    links = try options.makeLinks(forProgram: false, as: former, on: loop, client: self)
     // One that has yet to found its cluster must notice the members of another one.
     if let former, former.incarnation.rawValue != 0 { links.setCluster(former.cluster) }
     do throws(NodeError) {
-      address = try listen(listener)
+      address = try listen()
       var timing: ClusterOptions = options.timing.core
       timing.detector.restartsSuspicions = options.faults.contains(.delayRestartsSuspicion)
       core = ClusterCore(
@@ -167,9 +148,6 @@ package final class ClusterNode: @unchecked Sendable {
       core.expected = options.expectedNodes.map { UInt8($0) }
       core.forgetAfter = options.forgetAfterNanoseconds
       core.formsMax = UInt8(clamping: options.formatVersionMax ?? .max)
-      if options.sessionListen != nil || options.servesTokenRequests {
-        try openClientListener(clientListenerNumber)
-      }
     } catch {
       links.stop()
       throw error
@@ -192,10 +170,6 @@ package final class ClusterNode: @unchecked Sendable {
     }
     return description
   }
-
-  deinit { unsafe counts.deallocate() }
-
-  package var statistics: NodeStatistics { unsafe counts.pointee }
 
   private func start(_ former: NodeIdentity?) throws(NodeError) -> ClusterStart {
     guard let store else { return .join(seeds: []) }
@@ -230,66 +204,26 @@ package final class ClusterNode: @unchecked Sendable {
     }
   }
 
-  private func makeLinks(_ former: NodeIdentity?) throws(NodeError) -> LinkTable {
-    var linkOptions = LinkOptions(name: options.name, cluster: options.cluster, keys: options.keys)
-    if let former {
-      linkOptions.id = former.id
-      linkOptions.incarnation = former.incarnation
-    }
-    linkOptions.heartbeatInterval = options.timing.heartbeatMilliseconds
-    // When a network works again, its links are up within twice that time.
-    linkOptions.silentHeartbeatsMax = 20
-    // Within a second, TCP has sent a lost packet twice more.
-    linkOptions.stallTimeout = max(1_000, 20 * options.timing.heartbeatMilliseconds)
-    if options.faults.contains(.heartbeatsVouch) { linkOptions.stallTimeout = 0 }
-    linkOptions.provesReplacements = !options.faults.contains(.replacementUnproven)
-    linkOptions.connectTimeout = 10 * options.timing.heartbeatMilliseconds
-    linkOptions.backoffMax = 10 * options.timing.heartbeatMilliseconds
-    linkOptions.plaintextOffLoopback = options.plaintextOffLoopback
-    linkOptions.tls = options.tls?.inner
-    linkOptions.answersStream = NodeStream.calls
-    linkOptions.receiptsStream = NodeStream.farewells
-    linkOptions.messageStreams = [
-      NodeStream.messages...NodeStream.messages, NodeStream.channels...NodeStream.channels + 255,
-    ]
-    if let simulation = options.simulation {
-      unsafe linkOptions.random = { unsafe simulation.fill($0) }
-    }
-    do throws(LinkError) {
-      return try LinkTable(loop: loop, options: linkOptions, client: self)
-    } catch {
-      throw NodeError(error.description)
-    }
-  }
-
-  private func listen(_ listener: UInt16) throws(NodeError) -> SocketAddress {
+  /// A runtime has one node at a time, so the home loop has one listener.
+  private func listen() throws(NodeError) -> SocketAddress {
     do throws(AloftError) {
-      return try links.listen(on: options.listen, listener: listener)
+      return try links.listen(on: options.listen, listener: 0)
     } catch {
       throw NodeError("can't listen on \(options.listen): \(error)")
-    }
-  }
-
-  private func openClientListener(_ listener: UInt16?) throws(NodeError) {
-    let clientListener: ClientListener
-    do throws(LinkError) {
-      clientListener = try ClientListener(self, options.clientListener)
-    } catch {
-      throw NodeError(error.description)
-    }
-    self.clientListener = clientListener
-    guard let address = options.sessionListen, let listener else { return }
-    do throws(AloftError) {
-      clientAddress = try clientListener.listen(on: address, listener: listener)
-    } catch {
-      throw NodeError("can't listen on \(address) for sessions: \(error)")
     }
   }
 
   private func begin() {
     keeper = self
     departure.attach(to: self)
-    names.node = self
+    splitter = LinkSplitter(
+      links, streams: NodeStream.ofProgram, to: endpoint.proxy,
+      by: endpoint.loops.programLane.fromHome)
+    toProgram { [id = links.id, life = links.incarnation] in
+      $0.proxy.setIdentity(id: id, incarnation: life)
+    }
+    publishView()
+    clientListener = endpoint.clients.map { ClientListener(self, $0) }
     let backend: StoreBackend? = sessions.begin(on: self)
     // If this node's disk was lost, the others have it as a member and dial it, every 10
     // heartbeats: their messages are read first. They can't know a port that the kernel chooses.
@@ -335,10 +269,37 @@ package final class ClusterNode: @unchecked Sendable {
   /// Carries out these actions, and then those of the core.
   func perform(_ earlier: [ClusterAction]) {
     isPerforming = true
+    publishView()
     for action in earlier where !isStopped { perform(action) }
-    while let action = core.nextAction() { perform(action) }
+    while let action = core.nextAction() {
+      publishView()
+      perform(action)
+    }
     isPerforming = false
     if !isStopped { sessions.coreChanged() }
+  }
+
+  // MARK: The program
+
+  /// Runs `body` on the program loop, in order with the events of the links.
+  func toProgram(_ body: @escaping (NodeEndpoint) -> Void) {
+    endpoint.loops.toProgram { [endpoint] in if !endpoint.isStopped { body(endpoint) } }
+  }
+
+  /// Passes an event to the program.
+  func report(_ event: NodeEvent) {
+    observer?(event)
+    endpoint.loops.toProgram { [endpoint] in endpoint.onEvent?(event) }
+  }
+
+  private func publishView() {
+    let present = (core.state.epoch, core.identity, core.isMember)
+    if let published, published == present { return }
+    published = present
+    let view = NodeEndpoint.View(
+      identity: core.identity, state: core.state, isFounder: isFounder, isMember: core.isMember,
+      hasStore: core.hasStore)
+    toProgram { $0.view = view }
   }
 
   // MARK: Keys and certificates
@@ -356,7 +317,7 @@ package final class ClusterNode: @unchecked Sendable {
     }
     try links.setTLS(tls)
     certificateExpiry = CertificateExpiry(tls)
-    try clientListener?.setTLS(tls)
+    try endpoint.clients?.setTLS(tls)
   }
 
   /// The key that this node uses for proofs.
@@ -409,26 +370,27 @@ package final class ClusterNode: @unchecked Sendable {
     for probe in probes.values { probe.end() }
     // Their callbacks retain this node.
     probes = [:]
-    names.detach()
     seedNames?.end()
     clientListener?.stop()
     sessions.stop()
-    farewell.giveUp()
-    prefixes.releaseAll()
+    endTraffic()
     links.stop()
     giveUpRequests()
     endReason = reason
     // The cluster that it has founded must not be used at the next start.
     mark(reason)
-    if departure.isLeaving, reason == .left {
-      // To the program this is a stop that it has asked for.
-      departure.stopNode()
-    } else if let reason {
-      onEvent?(.stopped(reason))
-    }
+    // To the program, the leave of a shutdown is a stop that it has asked for.
+    if let reason, !departure.isLeaving || reason != .left { report(.stopped(reason)) }
     guard let log else { return finished() }
     log.onStopped = { self.finished() }
     log.stop()
+  }
+
+  /// The links are about to end: reports all that is unfinished, here and at the endpoint.
+  func endTraffic() {
+    splitter.detach()
+    toProgram { $0.end() }
+    loop.shutdown.noteCutOff(\.calls, links.cancelOpenCalls() + links.awaitedCalls)
   }
 
   private func finished() {
@@ -441,12 +403,15 @@ package final class ClusterNode: @unchecked Sendable {
     hasFinished = true
     let told = whenStopped
     whenStopped = []
-    onEvent = nil
-    unsafe onCall = nil
-    onCancelled = nil
-    callTaker = nil
+    observer = nil
     for body in told { body() }
-    departure.detach(from: loop)
+    // A step of an entity that is on its way to the program leads to one more, its last.
+    endpoint.loops.toProgram { [self] in
+      endpoint.loops.toHome { [self] in
+        endpoint.loops.toProgram { [endpoint] in endpoint.didStop() }
+        departure.detach(from: loop)
+      }
+    }
     release()
   }
 
@@ -486,6 +451,4 @@ package struct NodeStatistics: Hashable, Sendable {
   package var messagesIn: UInt64 = 0
   /// Messages that arrived for a mailbox that has ended, or whose link ended before they were sent.
   package var messagesDropped: UInt64 = 0
-  /// Messages of the log for which there was no link or no room; the log sends them again.
-  package var logMessagesDropped: UInt64 = 0
 }

@@ -10,6 +10,8 @@ package struct NodeResources: Sendable {
   /// On a leader, the entries that each other member has yet to confirm, by name.
   package let lags: [String: UInt64]
   package let links: [LinkFigures]
+  /// The length of this node's lease.
+  package let leaseMs: Int
   package let sessionBytes: Int
   package let sessionBytesMax: Int
   package let uncountedBytes: Int
@@ -30,6 +32,8 @@ package struct NodeResources: Sendable {
     }
     log = health
     lags = named
+    let own: Member? = node.core.state[node.core.identity.id]
+    leaseMs = Int((own.map(node.core.lease(of:)) ?? node.core.options.lease) / 1_000_000)
     links = node.linkMonitor.figures(in: node.core.state, without: node.core.identity.id)
     sessionBytes = node.sessions.store.totalBytes
     sessionBytesMax = node.sessions.limits.memoryBytesMax

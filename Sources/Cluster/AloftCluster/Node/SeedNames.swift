@@ -70,7 +70,7 @@ final class SeedNames {
       return
     }
     guard problems.updateValue(why, forKey: place) != why, let node = unsafe node else { return }
-    node.onEvent?(.refused(address: "\(name)", .init(reason: reason, why: why)))
+    node.report(.refused(address: "\(name)", .init(reason: reason, why: why)))
   }
 }
 

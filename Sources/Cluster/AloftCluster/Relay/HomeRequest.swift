@@ -1,5 +1,5 @@
 import AloftAtomics
-import AloftEngine
+package import AloftEngine
 package import AloftSession
 
 /// A request on its way to the home loop, and then its answer on the way back.
@@ -48,7 +48,7 @@ package final class HomeRequest: LoopJob, @unchecked Sendable {
     origin?.executeUnrefused { delivery.complete(()) }
   }
 
-  override func run() {
+  package override func run() {
     switch stage {
     case .sent:
       stage = .begun
@@ -70,7 +70,9 @@ package final class HomeRequest: LoopJob, @unchecked Sendable {
       return answer(outcome, view)
     }
     stage = .returning(outcome, view?.summary, state: view.map { unsafe Array($0.bytes) } ?? [])
-    guard let lane = relay.lane(of: origin) else { return origin.executeUnrefused { self.run() } }
+    guard let lane = relay.loops.lane(of: origin) else {
+      return origin.executeUnrefused { self.run() }
+    }
     lane.fromHome.add(self)
   }
 }

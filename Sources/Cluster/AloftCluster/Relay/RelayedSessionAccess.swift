@@ -1,28 +1,19 @@
 package import AloftClientCore
-import AloftEngine
+package import AloftEngine
 package import AloftSession
 
-/// What a ``NamedSessionAccess`` is on the home loop, for one other loop of its runtime.
+/// Access by the sessions' texts and the principal's name, for one loop of the node's program.
 package final class RelayedSessionAccess: SessionAccess {
-  private final class Subscription: @unchecked Sendable {
-    // @unchecked: `inner` is used on the home loop, and the callbacks on the other one.
-    var inner: AnyObject?
-    var told: ((UInt64, [UInt8]) -> Void)?
-    var ended: ((SessionCode) -> Void)?
-  }
-
   private let relay: SessionRelay
-  private let lane: SessionRelay.Lane
+  private let loop: EventLoop
   private let name: [UInt8]
+  private let fence: OwnerFence?
 
-  /// To be made and used on that loop. The name is the principal's; empty for `Principal.anyone`.
-  package init(_ relay: SessionRelay, principal name: [UInt8]) {
-    guard let lane = relay.lane(of: EventLoop.current) else {
-      preconditionFailure("not another loop of the node's runtime")
-    }
-    self.relay = relay
-    self.lane = lane
-    self.name = name
+  /// To be used on `loop`. The name is the principal's; empty for `Principal.anyone`.
+  package init(
+    _ relay: SessionRelay, on loop: EventLoop, principal name: [UInt8], fence: OwnerFence? = nil
+  ) {
+    (self.relay, self.loop, self.name, self.fence) = (relay, loop, name, fence)
   }
 
   /// A request may leave more results in variables that it shares with its answer, which runs
@@ -60,8 +51,9 @@ package final class RelayedSessionAccess: SessionAccess {
     milliseconds: UInt32, _ answer: @escaping Wrote
   ) {
     guard let (id, principal) = find(session, else: answer) else { return }
-    let request = SessionRequest(
+    var request = SessionRequest(
       id: id, principal: principal, key: key, expected: expected, operation: operation)
+    if let fence, fence.id == id { request.ownerTerm = fence.term }
     relay.write(request, milliseconds: milliseconds) { outcome, _ in answer(outcome) }
   }
 
@@ -127,33 +119,42 @@ package final class RelayedSessionAccess: SessionAccess {
     _ answer: @escaping Viewed, told: @escaping (UInt64, [UInt8]) -> Void,
     ended: @escaping (SessionCode) -> Void
   ) -> AnyObject? {
-    let subscription = Subscription()
-    subscription.told = told
-    subscription.ended = ended
-    let back: JobBatcher = lane.fromHome
-    // The caller keeps the subscription for as long as it wants to hear of it.
-    let request: (NamedSessionAccess, HomeRequest) -> Void = { [weak subscription] access, call in
-      guard let subscription else { return call.finish(SessionOutcome(.notAccepting)) }
-      subscription.inner = access.attach(
-        session, from: from, countsAsUse: countsAsUse, milliseconds: milliseconds, call.finish,
-        told: { [weak subscription] number, bytes in
-          back.execute { [subscription] in subscription?.told?(number, bytes) }
-        },
-        ended: { [weak subscription] code in
-          back.execute { [subscription] in subscription?.ended?(code) }
-        })
+    let callbacks = EventCallbacks(told: { told($1, $2) }, ended: { ended($1) })
+    return attach(
+      session, from: from, countsAsUse: countsAsUse, milliseconds: milliseconds, answer,
+      callbacks: relaying(callbacks), tag: EventCallbacks.Tag(number: 0, context: 0))
+  }
+
+  /// Returns callbacks for the home loop that have `callbacks` called on this loop. A call may be
+  /// on its way when an attachment is detached, and still arrives.
+  package func relaying(_ callbacks: EventCallbacks) -> EventCallbacks {
+    let (loops, loop): (NodeLoops, EventLoop) = (relay.loops, loop)
+    return EventCallbacks { tag, number, bytes in
+      loops.deliver(on: loop) { callbacks.told(tag, number, bytes) }
+    } ended: { tag, code in
+      loops.deliver(on: loop) { callbacks.ended(tag, code) }
     }
-    call(request, answer: answer)
-    return subscription
+  }
+
+  /// Attaches with callbacks of `relaying`, which many attachments may share.
+  package func attach(
+    _ session: String, from: UInt64?, countsAsUse: Bool, milliseconds: UInt32,
+    _ answer: @escaping Viewed, callbacks: EventCallbacks, tag: EventCallbacks.Tag
+  ) -> AnyObject? {
+    guard let (id, principal) = find(session, else: { answer($0, nil) }) else { return nil }
+    let key = Attachment.Key(id: id, principal: principal, isPassive: !countsAsUse)
+    let follower = OutboxFollower(key, from: from, for: .callbacks(callbacks, tag))
+    let request: HomeRequest.Request = { sessions, call in
+      sessions.followers.subscribe(follower, deadline: sessions.deadline(inMs: milliseconds)) {
+        call.finish($0, $0.isDone ? $1 : nil)
+      }
+    }
+    relay.call(request, answer: answer)
+    return follower
   }
 
   package func detach(_ attachment: AnyObject) {
-    guard let subscription = attachment as? Subscription else { return }
-    subscription.told = nil
-    subscription.ended = nil
-    relay.execute { [relay] in
-      guard let follower = subscription.inner as? OutboxFollower else { return }
-      relay.sessions?.followers.unsubscribe(follower)
-    }
+    guard let follower = attachment as? OutboxFollower else { return }
+    relay.loops.send { [relay] in relay.sessions?.followers.unsubscribe(follower) }
   }
 }

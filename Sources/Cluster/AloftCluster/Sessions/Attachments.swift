@@ -130,20 +130,17 @@ package final class Attachments {
   private let requests: RequestDispatcher
   private let scheduler: SessionScheduler
   /// Whether other loops read attached sessions, from the owner's cache.
-  private let hasOtherLoops: Bool
   private(set) var table: AttachmentTable = .init()
   private(set) var lastSerial: UInt64 = 0
   private var owed: OwedAttachments = .init()
   private var forgetCursor: UInt32? = 0
 
   init(
-    _ owner: SessionOwner, _ requests: RequestDispatcher, _ scheduler: SessionScheduler,
-    hasOtherLoops: Bool
+    _ owner: SessionOwner, _ requests: RequestDispatcher, _ scheduler: SessionScheduler
   ) {
     self.owner = owner
     self.requests = requests
     self.scheduler = scheduler
-    self.hasOtherLoops = hasOtherLoops
   }
 
   deinit { while forgetSome() {} }
@@ -194,7 +191,7 @@ package final class Attachments {
       if outcome.code != .done {
         if removeUser(attachment) { owe(attachment) }
       } else if !scheduler.hasStopped {
-        if !key.isPassive, hasOtherLoops { owner.cache(key.id) }
+        if !key.isPassive { owner.cache(key.id) }
         if attachment.told != term {
           // This takes the place of a report, so those that share it may have missed a wake.
           owner.store.watched.add(key.id)

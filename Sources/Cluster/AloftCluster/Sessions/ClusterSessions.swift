@@ -61,7 +61,8 @@ package final class ClusterSessions: @unchecked Sendable {
   private var reclaimer: MemoryReclaimer
 
   /// - Parameter hasAllSessions: whether the sessions are in the log, and not in a store.
-  init(_ options: NodeOptions, on loop: EventLoop, hasAllSessions: Bool) {
+  init(_ options: NodeOptions, on loops: NodeLoops, hasAllSessions: Bool) {
+    let loop: EventLoop = loops.home
     let limits: SessionLimits = options.sessionLimits
     let milliseconds: UInt64 = loop.machine.timeOfDayMs()
     scheduler = SessionScheduler(on: loop)
@@ -76,7 +77,7 @@ package final class ClusterSessions: @unchecked Sendable {
     reader = OwnerReader(owner, borrower, on: loop.machine)
     readCache = owner.makeReadCache(pages: SystemPages())
     reclaimer = MemoryReclaimer(store, hasThreads: options.simulation == nil)
-    relay = SessionRelay(home: loop, own: readCache.cache, borrowed: borrower.cache)
+    relay = SessionRelay(loops, own: readCache.cache, borrowed: borrower.cache)
   }
 
   deinit { reclaimer.releaseStore() }
@@ -102,12 +103,12 @@ package final class ClusterSessions: @unchecked Sendable {
       backend = logBackend
     }
     requests.begin(links, reader, borrower)
-    attachments = Attachments(owner, requests, scheduler, hasOtherLoops: relay.hasOtherLoops)
+    attachments = Attachments(owner, requests, scheduler)
     followers = OutboxFollowers(owner, reader, requests, attachments, links, membership, scheduler)
     feeds = SharedFeeds(followers)
     topics = NodeTopics(owner, requests, followers, secret, waiters, membership, scheduler)
     census = CensusTaker(owner, reader, requests, backend, links, membership, scheduler)
-    entities = EntityHost(owner, reader, requests, topics, secret, links, scheduler)
+    entities = EntityHost(owner, reader, requests, topics, secret, links, scheduler, node.endpoint)
     scheduler.begin { [unowned self] in turnEnds() }
     scheduler.onStir = { [unowned self] in stirred() }
     relay.begin(self)
@@ -462,16 +463,20 @@ package final class ClusterSessions: @unchecked Sendable {
     if owner.newsCount > 0 { dispatcher?.deliverSomeNews() }
   }
 
-  /// Reports the sessions that this node serves to `told`, beginning with those that it serves
+  /// Reports the sessions that this node serves to `feed`, beginning with those that it serves
   /// already. Nil ends the reports.
-  package func serve(_ told: ((SessionHandling) -> Void)?) {
-    // The caller may free the former handler when this returns.
-    let former: SessionHandlerDispatcher? = dispatcher.take()
-    while former?.stopSome() == true {}
-    owner.reportsNews = told != nil && !hasStopped
-    guard let told, !hasStopped else { return }
-    dispatcher = SessionHandlerDispatcher(owner, scheduler, told)
+  func serve(_ feed: SessionHandlerFeed?) {
+    dispatcher.take()?.end()
+    owner.reportsNews = feed != nil && !hasStopped
+    guard let feed, !hasStopped else { return }
+    dispatcher = SessionHandlerDispatcher(owner, scheduler, feed)
     dispatcher?.restored()
+  }
+
+  /// The program's handler has caught up with its feed.
+  func handlerAdvanced() {
+    dispatcher?.resume()
+    announcer.reviewHold(isNeeded: dispatcher?.owesStops == true)
   }
 
   /// The node has ended: all waiting callers are answered.
@@ -479,21 +484,12 @@ package final class ClusterSessions: @unchecked Sendable {
     scheduler.stop()
     relay.end()
     backend.stop()
-    owner.reportsNews = false
-    _ = stopHandler()
+    serve(nil)
     entities.stop()
     requests.stop()
     followers.stop()
-    teardown.begin([
-      { [weak self] in self?.stopHandler() ?? false }, entities.abortSome, followers.endSome,
-    ])
+    teardown.begin([entities.abortSome, followers.endSome])
     topics.stop()
     waiters.retry()
-  }
-
-  /// Returns whether more is left.
-  private func stopHandler() -> Bool {
-    if dispatcher?.stopSome() != true { dispatcher = nil }
-    return dispatcher != nil
   }
 }

@@ -8,7 +8,7 @@ package import AloftSession
 package struct NodeSessionAccess: SessionAccess {
   private let sessions: ClusterSessions
   private let principal: Principal
-  fileprivate var ownerTerm: UInt64
+  private let ownerTerm: UInt64
 
   /// - Parameter ownerTerm: fences its writes, as `SessionRequest.ownerTerm` describes.
   package init(_ sessions: ClusterSessions, _ principal: Principal, ownerTerm: UInt64 = 0) {
@@ -113,17 +113,9 @@ package struct NodeSessionAccess: SessionAccess {
     ended: @escaping (SessionCode) -> Void
   ) -> AnyObject? {
     let callbacks = EventCallbacks(told: { told($1, $2) }, ended: { ended($1) })
-    return attach(
-      session, from: from, countsAsUse: countsAsUse, milliseconds: milliseconds,
-      for: .callbacks(callbacks, EventCallbacks.Tag(number: 0, context: 0)), answer)
-  }
-
-  fileprivate func attach(
-    _ session: SessionID, from: UInt64?, countsAsUse: Bool, milliseconds: UInt32,
-    for target: EventTarget, _ answer: @escaping Viewed
-  ) -> OutboxFollower {
     let key = Attachment.Key(id: session, principal: principal, isPassive: !countsAsUse)
-    let follower = OutboxFollower(key, from: from, for: target)
+    let tag = EventCallbacks.Tag(number: 0, context: 0)
+    let follower = OutboxFollower(key, from: from, for: .callbacks(callbacks, tag))
     sessions.followers.subscribe(follower, deadline: deadline(milliseconds)) {
       answer($0, $0.isDone ? $1 : nil)
     }
@@ -149,11 +141,9 @@ package struct NodeSessionAccess: SessionAccess {
 package final class NamedSessionAccess: SessionAccess {
   private weak var node: ClusterNode?
   private let name: [UInt8]
-  private let fence: OwnerFence?
 
   /// - Parameter name: the principal's name; empty for `Principal.anyone`.
-  package init(_ node: ClusterNode, principal name: [UInt8], fence: OwnerFence? = nil) {
-    self.fence = fence
+  package init(_ node: ClusterNode, principal name: [UInt8]) {
     self.node = node
     self.name = name
   }
@@ -172,10 +162,7 @@ package final class NamedSessionAccess: SessionAccess {
   /// Returns nil after `refuse`, if there can't be such a session.
   private func find(_ session: String, else refuse: Wrote) -> (NodeSessionAccess, SessionID)? {
     let found: Found? = found
-    if var found, let id = found.keys.id(text: session) {
-      if let fence, fence.id == id { found.access.ownerTerm = fence.term }
-      return (found.access, id)
-    }
+    if let found, let id = found.keys.id(text: session) { return (found.access, id) }
     refuse(SessionOutcome(found == nil ? .notAccepting : .unknown))
     return nil
   }
@@ -243,17 +230,6 @@ package final class NamedSessionAccess: SessionAccess {
     return access.attach(
       id, from: from, countsAsUse: countsAsUse, milliseconds: milliseconds, answer, told: told,
       ended: ended)
-  }
-
-  /// The same with callbacks that many attachments share, which saves each its closures.
-  package func attach(
-    _ session: String, from: UInt64?, countsAsUse: Bool, milliseconds: UInt32,
-    _ answer: @escaping Viewed, callbacks: EventCallbacks, tag: EventCallbacks.Tag
-  ) -> AnyObject? {
-    guard let (access, id) = find(session, else: { answer($0, nil) }) else { return nil }
-    return access.attach(
-      id, from: from, countsAsUse: countsAsUse, milliseconds: milliseconds,
-      for: .callbacks(callbacks, tag), answer)
   }
 
   package func detach(_ attachment: AnyObject) { found?.access.detach(attachment) }

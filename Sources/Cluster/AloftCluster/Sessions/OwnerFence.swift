@@ -1,7 +1,7 @@
 package import AloftSession
 
 /// A handler's right to write a session, which ends when that gets another owner.
-package struct OwnerFence {
+package struct OwnerFence: Sendable {
   let id: SessionID
   /// See `SessionRequest.ownerTerm`.
   package let term: UInt64

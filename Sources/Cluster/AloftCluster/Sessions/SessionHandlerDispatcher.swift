@@ -1,20 +1,6 @@
 import AloftEngine
 import AloftMembership
-package import AloftSession
-
-/// An event for a program's handler of the sessions that this node serves. A view is valid until
-/// the handler returns, and is never of a session that has ended.
-package enum SessionHandling {
-  /// This node serves it from now on: it was created, or another node served it before.
-  case started(SessionID, Principal, SessionView, isNew: Bool)
-  /// Its state or its phase has changed.
-  case changed(SessionID, Principal, SessionView)
-  case published(SessionID, UInt64)
-  /// It has ended.
-  case ended(SessionID, isExpired: Bool)
-  /// Another node serves it, or will.
-  case stopped(SessionID)
-}
+import AloftSession
 
 /// The sessions of this node's slots that the program knows. At a failover, slots bring many
 /// sessions at a time: those are reported a few at a time, so that the loop does other work in
@@ -25,7 +11,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private let owner: SessionOwner
   private let store: SessionStore
   private let scheduler: SessionScheduler
-  private let told: (SessionHandling) -> Void
+  private let feed: SessionHandlerFeed
   private var running = SessionSet()
   /// Those that were running when a snapshot came, and may have ended in it.
   private var unchecked = SessionSet()
@@ -36,7 +22,6 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private var stopsLeft: Int = stopsPerTurn
   private var isStarting = false
   private var isOver = false
-  private var isNewsPostponed: Bool = false
   /// By number, whether this node serves the slot, as of the last event.
   private var readySlots: [Bool]
 
@@ -44,13 +29,10 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private static let startsPerTurn = 256
   private static let stopsPerTurn: Int = 1_024
 
-  init(
-    _ owner: SessionOwner, _ scheduler: SessionScheduler,
-    _ told: @escaping (SessionHandling) -> Void
-  ) {
+  init(_ owner: SessionOwner, _ scheduler: SessionScheduler, _ feed: SessionHandlerFeed) {
     self.owner = owner
     self.scheduler = scheduler
-    self.told = told
+    self.feed = feed
     store = owner.store
     scan = SlotScan(of: owner, includesLocal: true)
     readySlots = (0..<UInt16(Slot.count)).map { owner.isReady(Slot(rawValue: $0)) }
@@ -59,7 +41,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   // MARK: Slots
 
   /// Whether the handler has yet to hear of sessions that this node has lost.
-  var owesStops: Bool { !stopping.isEmpty }
+  var owesStops: Bool { !stopping.isEmpty || feed.hasUnhandledStops }
 
   func handle(_ event: SlotEvent) {
     switch event {
@@ -78,17 +60,16 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
 
   private func isReady(_ slot: Slot) -> Bool { readySlots[Int(slot.rawValue)] }
 
-  /// If the handler removes itself meanwhile, it gets the rest before that call returns.
   private func reportStops() {
     while stopsLeft > 0, let id: SessionID = stopping.pop() {
       stopsLeft -= 1
-      told(.stopped(id))
+      feed.add(.stopped, of: id)
     }
   }
 
   private func reportEnds() {
     for _ in 0..<Self.stopsPerTurn {
-      guard !isOver, let id: SessionID = unchecked.pop() else { return }
+      guard let id: SessionID = unchecked.pop() else { return }
       if !id.isLocal, !isThere(id) { end(id, isExpired: false) }
     }
   }
@@ -103,14 +84,14 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   }
 
   private func goOn() {
-    if isOver { return }
-    deliverNews()
+    deliverSomeNews()
+    guard !isOver, !feed.isFull, owner.newsCount == 0 else { return }
     stopsLeft = Self.stopsPerTurn
     reportStops()
     reportEnds()
     if stopsLeft < Self.stopsPerTurn || !unchecked.isEmpty { goOnLater() }
     for _ in 0..<Self.startsPerTurn {
-      guard !isOver, let id: SessionID = scan.next() else { return }
+      guard !feed.isFull, let id: SessionID = scan.next() else { return }
       // The slot may have been lost in between, or the session may have ended.
       if !isRunning(id), id.slot.map(isReady) ?? true {
         look(id) { start(id, $0, $1, isNew: false) }
@@ -122,27 +103,23 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private func start(_ id: SessionID, _ principal: Principal, _ view: SessionView, isNew: Bool) {
     if principal == .ofEntity(id) { return }
     // Its slot has come back, or its name was used again, before the handler heard of the loss.
-    if stopping.remove(id) { told(.stopped(id)) }
+    if stopping.remove(id) { feed.add(.stopped, of: id) }
     if unchecked.remove(id) { end(id, isExpired: false) }
-    guard !isOver, running.insert(id) else { return }
-    told(.started(id, principal, view, isNew: isNew))
+    guard running.insert(id) else { return }
+    let served = ServedSession(principal: principal, fence: OwnerFence(of: id, at: owner))
+    feed.add(.started(served, SessionHandling.Contents(view), isNew: isNew), of: id)
   }
 
   // MARK: Sessions
 
-  /// At the end of a turn.
+  /// Passes queued events on until the feed is full. The rest wait in the owner's queue, where a
+  /// change holds no copy of its state.
   func deliverSomeNews() {
-    if isNewsPostponed { return }
-    // A handler that answers each event with a local write would never let this turn end.
-    isNewsPostponed = true
-    deliverNews()
-    isNewsPostponed = owner.newsCount > 0
-    guard isNewsPostponed else { return }
-    scheduler.after(milliseconds: 0) { [self] in
-      isNewsPostponed = false
-      scheduler.due()
-    }
+    while !isOver, !feed.isFull, let news: SessionNews = owner.nextNews() { handle(news) }
   }
+
+  /// The feed has room again.
+  func resume() { goOnLater() }
 
   /// Passes the queued events to the handler. They precede a slot's starts and stops.
   func deliverNews() {
@@ -157,8 +134,9 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
       unsafe state.withUnsafeBytes {
         start(id, principal, unsafe SessionView(summary, $0), isNew: true)
       }
-    case .changed(let id): if isRunning(id) { look(id) { told(.changed(id, $0, $1)) } }
-    case .published(let id, let number): if isRunning(id) { told(.published(id, number)) }
+    case .changed(let id):
+      if isRunning(id) { look(id) { feed.add(.changed($0, SessionHandling.Contents($1)), of: id) } }
+    case .published(let id, let number): if isRunning(id) { feed.add(.published(number), of: id) }
     case .closed(let id, let isExpired): end(id, isExpired: isExpired)
     }
   }
@@ -174,15 +152,12 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private func look(_ id: SessionID, _ body: (Principal, SessionView) -> Void) {
     guard let ref = store.find(id), !store.isClosed(ref) else { return }
     let principal: Principal = store.info(ref).principal
-    guard id.isLocal else { return store.withView(ref) { body(principal, $0) } }
-    // A handler's write takes effect at once, and may free the stored bytes.
-    let summary: SessionSummary = store.summary(ref)
-    unsafe store.state(ref).withUnsafeBytes { body(principal, unsafe SessionView(summary, $0)) }
+    store.withView(ref) { body(principal, $0) }
   }
 
   private func end(_ id: SessionID, isExpired: Bool) {
     guard running.remove(id) else { return }
-    told(.ended(id, isExpired: isExpired))
+    feed.add(.ended(isExpired: isExpired), of: id)
   }
 
   /// The store was replaced: some sessions have ended, and others are new.
@@ -196,13 +171,6 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     goOnLater()
   }
 
-  /// The node has ended, or the handler was replaced. Returns whether more stops are left.
-  func stopSome() -> Bool {
-    isOver = true
-    for _ in 0..<Self.stopsPerTurn {
-      guard let id: SessionID = stopping.pop() ?? running.pop() else { return false }
-      told(.stopped(id))
-    }
-    return true
-  }
+  /// The node has ended, or the handler was replaced. The feed reports the last stops itself.
+  func end() { isOver = true }
 }

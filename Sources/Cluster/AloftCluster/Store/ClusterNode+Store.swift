@@ -41,7 +41,7 @@ extension ClusterNode {
     for notice in findings.notices {
       // A warning may count down.
       let kind: String = notice.filter { !$0.isNumber }
-      if storeLanes?.isNews(kind) == true { onEvent?(.storeFailed(notice)) }
+      if storeLanes?.isNews(kind) == true { report(.storeFailed(notice)) }
     }
   }
 
@@ -54,7 +54,7 @@ extension ClusterNode {
   }
 
   func report(storeTrouble text: String) {
-    if storeLanes?.isNews(text) == true { onEvent?(.storeFailed(text)) }
+    if storeLanes?.isNews(text) == true { report(.storeFailed(text)) }
   }
 
   /// The leader is the only seed.

@@ -4,17 +4,16 @@ package import AloftSession
 
 /// Leads from a reader's event loop to a node's sessions, and back.
 package struct TopicRoute: Sendable {
-  package let home: EventLoop
+  package let relay: SessionRelay
   package let milliseconds: UInt32
-  /// Called on the home loop; nil after the node's end.
-  package let sessions: @Sendable () -> ClusterSessions?
 
-  package init(
-    home: EventLoop, milliseconds: UInt32, sessions: @escaping @Sendable () -> ClusterSessions?
-  ) {
-    self.home = home
-    self.milliseconds = milliseconds
-    self.sessions = sessions
+  package init(_ relay: SessionRelay, milliseconds: UInt32) {
+    (self.relay, self.milliseconds) = (relay, milliseconds)
+  }
+
+  /// Runs `body` on the home loop, or releases it if the node has ended.
+  package func send(_ body: @escaping (ClusterSessions) -> Void) {
+    relay.loops.send { relay.sessions.map(body) }
   }
 
   /// Opens a topic with its feed, and calls `answer` later, on `loop`.
@@ -25,8 +24,8 @@ package struct TopicRoute: Sendable {
     let promise = Promise<(SessionOutcome, NodeTopics.Opened?)>(
       ended: (SessionOutcome(.notAccepting), nil)
     ) { result in loop.executeUnrefused { answer(result.0, result.1) } }
-    home.executeUnrefused {
-      sessions()?.topics.open(spec, after: cursors, milliseconds: milliseconds) {
+    send { sessions in
+      sessions.topics.open(spec, after: cursors, milliseconds: milliseconds) {
         promise.complete(($0, $1))
       }
     }
@@ -52,8 +51,8 @@ package final class SessionEndWatch: @unchecked Sendable {
     self.route = route
     let pass: @Sendable (SessionCode) -> Void = { code in loop.executeUnrefused { report(code) } }
     let first = Promise<SessionCode>(ended: .notAccepting, pass)
-    route.home.executeUnrefused { [self] in
-      guard let sessions = route.sessions(), let keys = sessions.keys else { return }
+    route.send { [self] sessions in
+      guard let keys = sessions.keys else { return }
       guard let (id, principal) = find(keys) else { return first.complete(.unknown) }
       let key = Attachment.Key(id: id, principal: principal, isPassive: true)
       let made = OutboxFollower(key, from: nil, to: FeedSink(receive: { _ in }, ended: pass))
@@ -67,8 +66,8 @@ package final class SessionEndWatch: @unchecked Sendable {
 
   /// On the thread that made it.
   package func cancel() {
-    route.home.executeUnrefused { [self] in
-      if let made = subscription.take() { route.sessions()?.followers.unsubscribe(made) }
+    route.relay.loops.send { [self] in
+      if let made = subscription.take() { route.relay.sessions?.followers.unsubscribe(made) }
     }
   }
 }

@@ -66,16 +66,21 @@ package struct LinkAccount {
 
   /// One of the two processes is about to end.
   package func restrict(to admission: Admission) {
-    unsafe state.pointee.admission = max(state.pointee.admission, admission)
+    unsafe set(max(self.admission, admission), refusesInput: state.pointee.refusesInput)
   }
 
   /// From now on the peer's calls are refused, and its messages aren't acknowledged.
-  package func refuseInput() { unsafe state.pointee.refusesInput = true }
+  package func refuseInput() { set(admission, refusesInput: true) }
 
   /// Undoes both, because it stays after all.
-  package func reopen() {
-    unsafe state.pointee.admission = .open
-    unsafe state.pointee.refusesInput = false
+  package func reopen() { set(.open, refusesInput: false) }
+
+  private func set(_ admission: Admission, refusesInput: Bool) {
+    guard unsafe (self.admission, state.pointee.refusesInput) != (admission, refusesInput) else {
+      return
+    }
+    unsafe (state.pointee.admission, state.pointee.refusesInput) = (admission, refusesInput)
+    table.proxy?.admissionChanged(of: peer)
   }
 
   // MARK: Counts

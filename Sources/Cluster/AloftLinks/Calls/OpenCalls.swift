@@ -67,6 +67,8 @@ package struct OpenCalls {
     entries[Key(link: call.link, number: call.number)]?.call ?? call
   }
 
+  var isEmpty: Bool { entries.isEmpty }
+
   package func contains(_ call: IncomingCall) -> Bool {
     let key = Key(link: call.link, number: call.number)
     return handled == key || entries[key] != nil

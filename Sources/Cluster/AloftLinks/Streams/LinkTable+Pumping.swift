@@ -35,6 +35,7 @@ extension LinkTable {
     unsafe flushStaging(state)
     unsafe pump(state)
     unsafe flushStaging(state)
+    unsafe proxy?.handOver(state, atOnce: false)
     // What waited was sent, and no other event may report the resulting room, because the peer
     // reports credit by the quarter only.
     if unsafe !state.pointee.isBlocked { unsafe notifyAwaited(state) }
@@ -117,8 +118,12 @@ extension LinkTable {
   func flushStaging(_ state: UnsafeMutablePointer<PeerState>) {
     let count = unsafe state.pointee.staged
     guard count > 0, let block = unsafe state.pointee.staging else { return }
+    let bytes = unsafe UnsafeRawBufferPointer(start: block.header.pointee.bytes, count: count)
+    if count <= 1_024, let proxy {
+      unsafe (state.pointee.staged, state.pointee.openMax) = (0, 0)
+      return unsafe proxy.transmit(Self.copy(.message, (0, 0), bytes), state)
+    }
     if count <= 1_024, unsafe isPlain(state) && state.pointee.outbox.isEmpty {
-      let bytes = unsafe UnsafeRawBufferPointer(start: block.header.pointee.bytes, count: count)
       if unsafe loop.writer.write(state.pointee.connection, bytes) == .accepted {
         unsafe counts.pointee.bytesSent += UInt64(count)
         unsafe state.pointee.progress.own.sent &+= UInt32(truncatingIfNeeded: count)
@@ -141,7 +146,8 @@ extension LinkTable {
 
   /// Passes a block to the connection, or keeps it until there is room. Takes ownership of the
   /// reference.
-  private func transmit(_ state: UnsafeMutablePointer<PeerState>, _ block: MessageBlock) {
+  func transmit(_ state: UnsafeMutablePointer<PeerState>, _ block: MessageBlock) {
+    if let proxy { return unsafe proxy.transmit(block, state) }
     var block = block
     unsafe state.pointee.progress.own.sent &+= block.header.pointee.count
     if let session = unsafe state.pointee.carrier?._withUnsafeGuaranteedRef({ $0.session }) {
@@ -186,6 +192,7 @@ extension LinkTable {
       unsafe state.pointee.outbox.removeFirst()
     }
     unsafe state.pointee.isBlocked = false
+    unsafe splitter?.reportWritten(of: state)
     unsafe flush(state)
   }
 

@@ -163,7 +163,7 @@ extension LinkTable {
     if unsafe state.pointee.staged > 0 {
       unsafe flushStaging(state)
       // Much has been gathered in one turn: the peer can begin to process it.
-      loop.writer.flush()
+      if let proxy { unsafe proxy.handOver(state, atOnce: true) } else { loop.writer.flush() }
       if unsafe state.pointee.isBlocked || !state.pointee.isUp { return false }
     }
     if unsafe state.pointee.staging == nil {

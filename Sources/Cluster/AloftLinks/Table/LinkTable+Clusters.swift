@@ -49,6 +49,7 @@ extension LinkTable {
   private func check(_ peer: LinkPeer) {
     guard !peer.isForeign, isForeign(cluster: peer.clusterID) else { return }
     let id: NodeID = peer.id
+    defer { splitter?.identified(peer) }
     guard id.rawValue != 0 else { return markForeign(peer) }
     // The client has taken it for the member with its number. Both links begin again.
     for other in linkedPeers where other.id == id { close(other, redial: true) }

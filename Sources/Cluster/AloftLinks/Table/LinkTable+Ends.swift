@@ -21,9 +21,10 @@ extension LinkTable {
       heard(peer)
       return
     }
-    let peer = self.peer(of: hello, connection)
+    let start = LinkStart(hello: hello, address: connection.address, isForeign: isForeign(hello))
+    let peer: LinkPeer = self.peer(for: start)
     connection.peer = peer
-    beginLink(peer, connection, hello)
+    beginLink(peer, connection, start)
     if connection.dial != 0 { dialSucceeded(connection.dial, name: peer.name) }
     unsafe counts.pointee.linksUp += 1
     startHeartbeats()
@@ -44,7 +45,8 @@ extension LinkTable {
   }
 
   /// The object of the peer; a new process of the node gets a new one.
-  private func peer(of hello: Hello, _ connection: LinkConnection) -> LinkPeer {
+  func peer(for start: LinkStart) -> LinkPeer {
+    let hello: Hello = start.hello
     let inherited: Incarnation? = byName[hello.name]?.incarnation
     var predecessor: (parked: ParkedMessages, awaited: [UInt16])?
     if let known = byName[hello.name] {
@@ -52,12 +54,12 @@ extension LinkTable {
       if let carrier = unsafe known.state.pointee.carrier?.takeUnretainedValue() {
         end(carrier, .superseded)
       }
-      if known.id == hello.id, !isForeign(hello) { predecessor = known.takeWaiting() }
+      if known.id == hello.id, !start.isForeign { predecessor = known.takeWaiting() }
       discard(known)
     }
     let number = peers.firstIndex { $0 == nil } ?? peers.count
     if number == peers.count { peers.append(nil) }
-    let peer = LinkPeer(hello, number: UInt32(number), address: connection.address)
+    let peer = LinkPeer(hello, number: UInt32(number), address: start.address)
     peer.inheritedIncarnation = inherited
     if let predecessor {
       unsafe predecessor.parked.move(to: peer.state)
@@ -69,37 +71,28 @@ extension LinkTable {
     return peer
   }
 
-  private func beginLink(_ peer: LinkPeer, _ connection: LinkConnection, _ hello: Hello) {
+  private func beginLink(_ peer: LinkPeer, _ connection: LinkConnection, _ terms: LinkStart) {
     let state = unsafe peer.state
-    peer.address = connection.address
     let number = connection.handshake?.linkNumber ?? 0
     linksBegun &+= 1
-    unsafe state.pointee.link = linksBegun
     unsafe state.pointee.connection = connection.id
     unsafe state.pointee.carrier = .passRetained(connection)
-    unsafe state.pointee.isUp = true
     unsafe state.pointee.isDialledHere = connection.role == .dialler
     unsafe state.pointee.linkNumber = number
-    unsafe state.pointee.frameMax = min(options.frameMax, Int(hello.frameMax))
-    unsafe state.pointee.wholeMax = unsafe min(
-      Self.gatheredMax, RecordHeader.bytes + state.pointee.frameMax)
-    unsafe state.pointee.messageMax = min(options.messageMax, Int(hello.messageMax))
-    unsafe state.pointee.windowOut = Int(hello.creditBytes)
-    unsafe state.pointee.assemblyRoom = Int(min(hello.reassemblyMax, 1 << 40))
-    unsafe state.pointee.epoch = hello.epoch
-    if hello.clusterID != 0 { peer.clusterID = hello.clusterID }
-    if isForeign(hello) { markForeign(peer) }
-    identify(peer, id: hello.id, incarnation: hello.incarnation)
+    if terms.hello.clusterID != 0 { peer.clusterID = terms.hello.clusterID }
+    peer.address = connection.address
+    if terms.isForeign { markForeign(peer) }
+    var start: LinkStart = terms
+    (start.peer, start.link, start.isForeign) = unsafe (
+      state.pointee.number, linksBegun, peer.isForeign
+    )
     // Both sides compare the same two words, and get the same result.
     let own = unsafe state.pointee.memory.countedSince
-    let theirs = connection.handshake?.peerMemory.countedSince ?? 0
-    if own == 0 || own != theirs {
-      unsafe countAnew(state)
-      unsafe state.pointee.memory.countedSince = number
-      peer.withheld = WithheldMessages()
-    }
-    unsafe beginStreams(state)
-    LinkAccount(of: peer, in: self).linkBegins()
+    start.countsAnew = own == 0 || own != connection.handshake?.peerMemory.countedSince ?? 0
+    if start.countsAnew { unsafe state.pointee.memory.countedSince = number }
+    beginStreams(of: peer, start)
+    splitter?.linkBegan(start)
+    if splitter != nil { unsafe state.pointee.assemblyRoom = start.assemblyShare }
     peer.progress = LinkProgress()
     LinkWatchdog(of: peer, in: self)?.linkBegins()
     // Changes since our hello was sent.
@@ -111,45 +104,16 @@ extension LinkTable {
     heard(peer)
   }
 
-  /// One side has no memory of the other: messages are numbered from the beginning.
-  private func countAnew(_ state: UnsafeMutablePointer<PeerState>) {
-    unsafe state.pointee.out.forEach { _, stream in
-      var next = options.firstNumber
-      var at = unsafe stream.pointee.first
-      while let waiting = Waiting(address: at) {
-        let after = waiting.next
-        waiting.name(waiting.type, kind: waiting.kind, sequence: next)
-        waiting.next = after
-        next += 1
-        at = after
-      }
-      unsafe stream.pointee.sequence = next
-    }
-    unsafe state.pointee.inward.forEach { _, stream in
-      unsafe stream.pointee.expected = options.firstNumber
-      unsafe stream.pointee.withheld = 0
-    }
-    unsafe state.pointee.out.initial.sequence = options.firstNumber
-    unsafe state.pointee.inward.initial.expected = options.firstNumber
-  }
-
-  private func beginStreams(_ state: UnsafeMutablePointer<PeerState>) {
-    let window = unsafe state.pointee.windowOut
-    unsafe state.pointee.out.forEach { _, stream in unsafe stream.pointee.begin(credit: window) }
-    unsafe state.pointee.out.initial.credit = window
-    unsafe state.pointee.inward.forEach { _, stream in unsafe stream.pointee.begin() }
-    unsafe state.pointee.active.removeAll()
-    unsafe state.pointee.activeHead = 0
-    unsafe state.pointee.starved.removeAll()
-    unsafe state.pointee.due.removeAll()
-    unsafe state.pointee.fragmentBytes = 0
-    unsafe state.pointee.assembling = 0
-    unsafe state.pointee.isBlocked = false
+  func beginStreams(of peer: LinkPeer, _ start: LinkStart) {
+    unsafe start.apply(to: peer.state, options)
+    identify(peer, id: start.hello.id, incarnation: start.hello.incarnation)
+    if start.countsAnew { peer.withheld = WithheldMessages() }
+    LinkAccount(of: peer, in: self).linkBegins()
   }
 
   /// Sends unacknowledged messages again, and notifies senders that were refused that there is
   /// room.
-  private func resume(_ state: UnsafeMutablePointer<PeerState>) {
+  func resume(_ state: UnsafeMutablePointer<PeerState>) {
     unsafe state.pointee.out.forEach { number, stream in
       guard unsafe stream.pointee.next != 0 else { return }
       var at = unsafe stream.pointee.first
@@ -251,19 +215,25 @@ extension LinkTable {
     else { return }
     let state = unsafe peer.state
     unsafe state.pointee.isUp = false
-    unsafe state.pointee.stagingMax = 0
     unsafe state.pointee.memory.lastLink = unsafe state.pointee.linkNumber
-    unsafe dropUnsent(state)
     unsafe counts.pointee.linksDown += 1
     LinkWatchdog(of: peer, in: self)?.linkEnded(reason)
-    let carrier = unsafe state.pointee.carrier
-    unsafe state.pointee.carrier = nil
+    let carrier = unsafe state.pointee.carrier.take()
     if let heartbeats = peer.heartbeats { end(heartbeats, reason) }
+    splitter?.linkEnded(to: peer, reason)
+    linkEnded(peer, reason)
+    unsafe carrier?.release()
+    if !isStopped { redial(peer) }
+  }
+
+  func linkEnded(_ peer: LinkPeer, _ reason: LinkEnd) {
+    let state = unsafe peer.state
+    unsafe state.pointee.isUp = false
+    unsafe state.pointee.stagingMax = 0
+    unsafe dropUnsent(state)
     failCalls(of: unsafe state.pointee.number)
     reportCancelled(unsafe calls.pointee.open.removeAll(ofLink: state.pointee.link))
     unsafe client.linkDown(peer, reason: reason)
-    unsafe carrier?.release()
-    if !isStopped { redial(peer) }
   }
 
   /// Unsent messages that are delivered at most once are lost with the link; acknowledged ones wait

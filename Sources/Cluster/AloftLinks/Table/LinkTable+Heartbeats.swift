@@ -28,7 +28,7 @@ extension LinkTable {
   }
 
   /// Ends the peers' overdue calls, and keeps the number of messages without a receipt small.
-  private func updateAccounts() {
+  func updateAccounts() {
     reportCancelled(unsafe calls.pointee.open.removeOverdue(nowMs: loop.turnTime / 1_000_000))
     for case let peer? in peers { LinkAccount(of: peer, in: self).requestReceipt() }
   }

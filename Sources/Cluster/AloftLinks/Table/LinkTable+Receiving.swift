@@ -34,12 +34,13 @@ extension LinkTable {
     var rest = unsafe bytes
     if connection.phase == .handshaking { unsafe shakeHands(connection, &rest) }
     guard connection.phase == .up, unsafe !rest.isEmpty, let peer = connection.peer else { return }
-    if connection.channel == .heartbeat {
-      unsafe heartbeats(connection, peer, rest)
-    } else {
-      // The peer and the client are retained here once, not for each message.
-      unsafe records(connection, peer, peer.state, client, rest)
-    }
+    if connection.channel == .heartbeat { return unsafe heartbeats(connection, peer, rest) }
+    peer.progress.own.received &+= UInt32(truncatingIfNeeded: rest.count)
+    let silence: UInt64 = loop.turnTime.saturatingMinus(peer.heardAt)
+    if silence >= UInt64(options.heartbeatInterval) * 1_000_000 { heard(peer) }
+    // The peer and the client are retained here once, not for each message.
+    let fault: WireFault? = unsafe records(connection.parser, peer, client, rest)
+    if let fault { end(connection, .fault(fault)) }
   }
 
   private func heartbeats(
@@ -68,27 +69,24 @@ extension LinkTable {
     }
   }
 
-  /// The records of a link's data connection.
-  private func records(
-    _ connection: LinkConnection, _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>,
-    _ client: any LinkClient, _ bytes: UnsafeRawBufferPointer
-  ) {
-    unsafe state.pointee.progress.own.received &+= UInt32(truncatingIfNeeded: bytes.count)
-    let now = loop.turnTime
-    let silence: UInt64 = unsafe now.saturatingMinus(state.pointee.lastHeard)
-    if silence >= UInt64(options.heartbeatInterval) * 1_000_000 {
-      heard(peer)
-    }
-    var rest = unsafe bytes
-    let parser = unsafe connection.parser
+  /// Handles the records of a link's data connection, up to the first fault.
+  func records(
+    _ parser: UnsafeMutablePointer<RecordParser>, _ peer: LinkPeer, _ client: any LinkClient,
+    _ bytes: UnsafeRawBufferPointer
+  ) -> WireFault? {
+    let (state, splitter) = unsafe (peer.state, splitter)
     let link = unsafe state.pointee.link
+    var rest = unsafe bytes
+    var run = LinkSplitter.Run()
+    defer { unsafe splitter?.pass(&run, of: state) }
     while true {
       switch unsafe parser.pointee.next(&rest) {
-      case .needsMore: return
-      case .fault(let fault):
-        end(connection, .fault(fault))
-        return
+      case .needsMore: return nil
+      case .fault(let fault): return fault
+      case .record(let header, let body) where splitter?.isOfProgram(header) == true:
+        unsafe splitter?.add(header, body, in: bytes, to: &run, of: state)
       case .record(let header, let body):
+        unsafe splitter?.pass(&run, of: state)
         let fault: WireFault?
         if header.type == .message {
           fault = unsafe message(peer, state, client, header, body)
@@ -96,14 +94,11 @@ extension LinkTable {
           let stream = unsafe state.pointee.inward.find(header.stream)
           fault = unsafe streamRecord(peer, state, client, stream, header, body)
         } else {
-          fault = unsafe other(connection, peer, state, client, header, body)
+          fault = unsafe other(peer, state, client, header, body)
         }
-        if let fault {
-          end(connection, .fault(fault))
-          return
-        }
+        if let fault { return fault }
         // The client may have closed the link.
-        guard unsafe state.pointee.isUp && state.pointee.link == link else { return }
+        guard unsafe state.pointee.isUp && state.pointee.link == link else { return nil }
       }
     }
   }
@@ -257,8 +252,8 @@ extension LinkTable {
   /// Handles records other than messages.
   @inline(never)
   private func other(
-    _ connection: LinkConnection, _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>,
-    _ client: any LinkClient, _ header: RecordHeader, _ body: UnsafeRawBufferPointer
+    _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>, _ client: any LinkClient,
+    _ header: RecordHeader, _ body: UnsafeRawBufferPointer
   ) -> WireFault? {
     switch header.type {
     case .posts: return unsafe posts(peer, state, header, body)
@@ -277,11 +272,15 @@ extension LinkTable {
     case .identity:
       identify(
         peer, id: NodeID(rawValue: header.kind), incarnation: Incarnation(rawValue: header.word))
+      splitter?.identified(peer)
       client.identified(peer)
     case .epoch:
       unsafe state.pointee.epoch = Epoch(rawValue: header.word)
+      splitter?.identified(peer)
       client.identified(peer)
-    case .goodbye: end(connection, .peer(header.kind))
+    case .goodbye:
+      guard let carrier = unsafe state.pointee.carrier else { return .misplaced }
+      end(unsafe carrier.takeUnretainedValue(), .peer(header.kind))
     case .heartbeat: return .misplaced
     }
     return nil

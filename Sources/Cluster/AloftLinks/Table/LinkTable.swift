@@ -17,6 +17,9 @@ package final class LinkTable: TurnEndHandler, @unchecked Sendable {
   /// Handles calls in place of the client. It outlives the links, or is removed before.
   let taker: UnsafeMutablePointer<Unmanaged<CallTaker>?>
   let handler: LinkHandler
+  /// At most one is set: the table shares its links with another one, or uses another one's.
+  @safe @exclusivity(unchecked) var splitter: LinkSplitter?
+  @safe @exclusivity(unchecked) var proxy: LinkProxy?
   /// A random number of each table: after a restart, the same node has another one.
   package let life: UInt64
   package var keys: ClusterKeys
@@ -223,6 +226,7 @@ package final class LinkTable: TurnEndHandler, @unchecked Sendable {
   /// for good.
   package func forget(_ peer: LinkPeer) {
     guard !peer.isUp, byName[peer.name] === peer else { return }
+    splitter?.forgot(peer)
     discard(peer)
   }
 

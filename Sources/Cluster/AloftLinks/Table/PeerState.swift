@@ -85,6 +85,8 @@ package struct PeerState: ~Copyable {
   /// Blocks for which the connection had no room.
   var outbox: [MessageBlock] = []
   var isBlocked = false
+  /// The bytes of a `LinkProxy` of which it hasn't been told that the connection has them.
+  var proxyBytes: Int = 0
   /// The agreed limits: payload bytes of a record, bytes of a message, and the peer's room.
   var frameMax = 0
   /// Maximum number of bytes of a record that is written into the staging block completely.

@@ -3,14 +3,17 @@
 extension ClusterCore {
   /// Why this node can't do its work; nil if it can.
   func ailment(now: UInt64) -> Ailment? {
-    progress.stalledMs >= Checkup.stallMaxMs ? .disk : health.ailment(now: now)
+    if progress.stalledMs >= Checkup.stallMaxMs { return .disk }
+    return progress.isProgramHung ? .program : health.ailment(now: now)
   }
 
   /// Whether it was found ailing, and would only be declared dead again if it returned now.
   var isConvalescent: Bool { health.ailment(now: now) != nil && !leaving.isWanted }
 
   var report: HealthReport {
-    HealthReport(
+    var progress: LogProgress = progress
+    if state.forms < Forms.causal { progress.isProgramHung = false }
+    return HealthReport(
       progress: progress, slowestMs: health.slowestMs,
       leaseMinMs: UInt32(clamping: options.lease / 1_000_000),
       leaseNeededMs: max(forecast.needMs, UInt32(clamping: lease.need.length / 1_000_000)),

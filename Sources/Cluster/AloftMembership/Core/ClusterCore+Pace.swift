@@ -15,18 +15,11 @@ extension ClusterCore {
     }
   }
 
-  /// Called before each tick.
-  package mutating func note(_ work: LeaseForecast.Work, now: UInt64) {
-    let heard: Int = state.members.count(where: \.isAlive) - detector.suspects.count
-    forecast.note(work, membersHeard: heard, now: now)
-  }
-
   /// Proposes other lengths of leases.
   mutating func fitLeases() {
     guard isFormatServed, !duties.areLeasesUnderWay else { return }
     var needs: [Incarnation: HealthReport] = checkup.reports
-    // A leader's load delays all renewals. But it may be the return of a dead member's clients,
-    // which would have to wait for that member's longer lease.
+    // A leader's load delays all renewals. A suspect's longer lease would delay its failover.
     for member in state.living where forecast.needMs > 0 && !detector.isSuspected(member.id) {
       // A new leader has no reports yet. Without one, a lease only grows.
       if needs[member.incarnation] == nil {

@@ -3,7 +3,7 @@ extension ClusterCore {
   /// The latest time for the next tick, as long as only routine events come; 0 while it needs every
   /// tick. No suspicion, heartbeat or end of its lease is due before that time.
   package var restEnd: UInt64 {
-    guard phase == .member, isAccepting, requests.pending.isEmpty, forecast.isCalm(now: now),
+    guard phase == .member, isAccepting, requests.pending.isEmpty, forecast.isCalm,
       progress.stalledMs == 0, state.members.allSatisfy({ $0.status == .up || $0.status == .left })
     else { return 0 }
     let interval: UInt64 = beatInterval

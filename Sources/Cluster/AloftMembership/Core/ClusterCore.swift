@@ -81,7 +81,7 @@ package struct ClusterCore {
   package var progress: LogProgress = LogProgress()
   /// How long a call has waited for the store, also through refusals, which are no stall.
   package var storeWaitMs: UInt32 = 0
-  package internal(set) var forecast: LeaseForecast = .init()
+  package var forecast: LeaseForecast = .init()
   /// There are sessions that accept no write with a single voter.
   package var needsTwoVoters: Bool = false
 

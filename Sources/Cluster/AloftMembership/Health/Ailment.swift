@@ -6,6 +6,8 @@ package enum Ailment: UInt8, Hashable, Sendable {
   case lag
   /// It can't reach members that the leader reaches.
   case links
+  /// An event loop of its program is stuck.
+  case program
 
   /// The reason, for operators.
   package var sentence: String {
@@ -13,6 +15,7 @@ package enum Ailment: UInt8, Hashable, Sendable {
     case .disk: "the node's disk doesn't finish its writes"
     case .lag: "the node doesn't apply the log"
     case .links: "the node can't reach other members"
+    case .program: "an event loop of the node's program has been stuck for five seconds"
     }
   }
 }
@@ -23,8 +26,11 @@ package struct LogProgress: Hashable, Sendable {
   package var stalledMs: UInt32
   /// The last applied entry, of any kind.
   package var applied: UInt64
+  /// An event loop of the node's program has been stuck for five seconds.
+  package var isProgramHung: Bool
 
-  package init(stalledMs: UInt32 = 0, applied: UInt64 = 0) {
+  package init(stalledMs: UInt32 = 0, applied: UInt64 = 0, isProgramHung: Bool = false) {
+    self.isProgramHung = isProgramHung
     self.stalledMs = stalledMs
     self.applied = applied
   }

@@ -78,6 +78,7 @@ struct Checkup {
       charts[life] = chart
       judge(patient, chart, isCut: isCut, among: patients)
     }
+    judgePrograms(among: patients)
     // One at a time: its end may settle the others' complaints.
     if living.allSatisfy({ ailments[$0.member.id] == nil }),
       let loser: NodeID = loser(among: living, reached, cutMax: cutMax)
@@ -107,6 +108,22 @@ struct Checkup {
     } else if isCut, ailments[id] == nil {
       ailments[id] = .links
     }
+  }
+
+  /// One bad message may hang each node that takes its entity over. So a node whose program is
+  /// stuck gives up its slots only while most nodes are healthy, and no other one is out for that.
+  private mutating func judgePrograms(among all: [Patient]) {
+    let running: [Patient] = all.filter { $0.isHeard || $0.member.isAlive }
+    let hung: [Member] = running.map(\.member).filter {
+      reports[$0.incarnation]?.progress.isProgramHung == true
+    }
+    let healthy: Int = running.count { patient in
+      patient.isHeard && patient.member.isAlive && ailments[patient.member.id] == nil
+        && !hung.contains(patient.member)
+    }
+    var out: [Member] = hung.filter { !$0.isAlive || ailing.contains($0.incarnation) }
+    if out.isEmpty, 2 * healthy > running.count { out = Array(hung.prefix(1)) }
+    for member in out where ailments[member.id] == nil { ailments[member.id] = .program }
   }
 
   /// The time within which a majority's disks write without that node; nil if there is none.

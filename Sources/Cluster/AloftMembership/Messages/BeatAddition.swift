@@ -45,6 +45,9 @@ package enum BeatAddition: Hashable, Sendable {
   case note(HealthNote)
   case report(HealthReport)
 
+  /// A report ends in this byte if its sender's program is stuck, from format version 9 on.
+  private enum Hung: UInt8 { case yes = 1 }
+
   func write(_ writer: inout ByteWriter) {
     switch self {
     case .note(let note):
@@ -60,6 +63,7 @@ package enum BeatAddition: Hashable, Sendable {
       writer.put(report.leaseNeededMs)
       writer.put(UInt8(report.unheard.count))
       for life in report.unheard { writer.put(life) }
+      if report.progress.isProgramHung { writer.put(Hung.yes.rawValue) }
     }
   }
 
@@ -81,6 +85,9 @@ package enum BeatAddition: Hashable, Sendable {
       report.leaseMinMs = try reader.word()
       report.leaseNeededMs = try reader.word()
       for _ in 0..<(try reader.byte()) { report.unheard.append(try reader.incarnation()) }
+      if reader.remaining > 0 {
+        report.progress.isProgramHung = try reader.value(Hung.self) == .yes
+      }
       return .report(report)
     default: return nil
     }

@@ -69,7 +69,7 @@ extension Node {
   ) async throws -> Value {
     typealias Answer = Promise<Result<Value, EntityError>>
     return try await Answer.value(ended: .failure(.ended)) { [self] promise in
-      eventLoop.executeUnrefused { [self] in
+      relay.loops.send { [self] in
         guard let sessions: ClusterSessions = sessionsHere else { return }
         body(EntityAdministration(sessions.entities)) { promise.complete($0) }
       }
@@ -144,7 +144,7 @@ public struct EntityReference: Sendable {
     return unsafe try await suspend { task in
       start(call) { unsafe task.resume(with: $0.mapError(\.thrown)) }
     } onCancel: { [node] in
-      node.eventLoop.executeUnrefused { node.sessionsHere?.entities.calls.cancel(call) }
+      node.relay.loops.send { node.sessionsHere?.entities.calls.cancel(call) }
     }
   }
 
@@ -191,11 +191,8 @@ public struct EntityReference: Sendable {
   }
 
   private func start(_ call: EntityCall, _ answer: @escaping @Sendable (EntityAnswer) -> Void) {
-    if node.eventLoop.isCurrent, let sessions: ClusterSessions = node.sessionsHere {
-      return sessions.entities.calls.start(call, answer)
-    }
     let promise = Promise<EntityAnswer>(ended: .failure(.ended), answer)
-    node.eventLoop.executeUnrefused { [node] in
+    node.relay.loops.send { [node] in
       node.sessionsHere?.entities.calls.start(call) { promise.complete($0) }
     }
   }

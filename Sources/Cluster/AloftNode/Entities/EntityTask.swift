@@ -27,7 +27,8 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
   var queuesSteps: Bool { true }
 
   func perform(_ step: EntityStep) {
-    if case .stop(.cancelled) = step { cancel() }
+    // Between two steps the task has no cancellation handler of the program.
+    if case .stop(.cancelled) = step { task?.cancel() }
     if let waiting = unsafe waiting.take() {
       unsafe waiting.resume(returning: step)
     } else {
@@ -48,7 +49,7 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
     }
   }
 
-  func cancel() { task?.cancel() }
+  func cancel() { task?.cancelElsewhere() }
 
   private func run(from first: EntityStep) async {
     let address: UInt = CurrentTask.address
@@ -83,14 +84,15 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
   }
 
   private func finish(_ answer: EntityAnswer, _ next: UnsafeContinuation<EntityStep, Never>?) {
-    let home: EventLoop = entity.worker.home
-    if home.isCurrent { return unsafe finishAtHome(answer, next) }
-    home.executeSurely { [self] in unsafe finishAtHome(answer, next) }
+    entity.worker.home.executeSurely { [self] in
+      unsafe waiting = unsafe next
+      entity.worker.finish(answer)
+    }
   }
+}
 
-  private func finishAtHome(_ answer: EntityAnswer, _ next: UnsafeContinuation<EntityStep, Never>?)
-  {
-    unsafe waiting = unsafe next
-    entity.worker.finish(answer)
-  }
+extension Task {
+  /// Cancels the task from another thread. Cancelling runs the program's cancellation handlers,
+  /// which must not delay a node's home loop.
+  package func cancelElsewhere() { Task<Void, Never>.detached { cancel() } }
 }

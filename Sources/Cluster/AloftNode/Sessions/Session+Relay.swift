@@ -137,8 +137,6 @@ extension Session: ReadableSession {
 /// The same ways for the calls that a node's sessions share with those of clients.
 extension NodeRoute {
   package func stateNow(_ id: SessionID) -> (state: [UInt8], version: UInt64)? {
-    // A write that waits in a job would change a local session at once, and others only later.
-    if id.isLocal, node.relay.wouldOvertake { return nil }
     var found: (state: [UInt8], version: UInt64)?
     _ = node.relay.readNow(id, principal, .linearizable) {
       found = (unsafe Array($0.bytes), $0.version)
@@ -149,10 +147,6 @@ extension NodeRoute {
   nonisolated(nonsending) package func readState(
     _ id: SessionID, milliseconds: UInt32
   ) async throws -> (state: [UInt8], version: UInt64) {
-    if node.relay.wouldOvertake {
-      let contents = try await RoutedCaller(self, id, milliseconds: milliseconds).read()
-      return (contents.state, contents.version)
-    }
     var sessions: Sessions = node.sessions
     sessions.patience = .milliseconds(milliseconds)
     let contents: SessionContents = try await sessions.session(id, principal: principal)

@@ -75,9 +75,10 @@ public struct Session: ClusterSession {
   /// Attaches a connection to the session, which doesn't expire for being idle until the attachment
   /// ends. When another node takes the session over, the attachment is renewed automatically.
   public func attach() async throws -> SessionAttachment {
-    try await sessions.route(principal).ask { [sessions, id, principal] _, promise in
-      sessions.attach(id, principal) { promise.complete(($0, $1)) }
-    }
+    let ended: Result<SessionAttachment, SessionFailure> = .failure(Sessions.ended)
+    return try await Promise.value(ended: ended) { promise in
+      sessions.attach(id, principal, isForProgram: false) { promise.complete($0) }
+    }.get()
   }
 
   /// An event of a session's outbox.
@@ -127,6 +128,6 @@ public struct SessionAttachment: Sendable {
     let number: UInt64
 
     /// Ends the attachment. Any thread; idempotent.
-    public func detach() { node.relay.execute { node.sessionsHere?.attachments.detach(number) } }
+    public func detach() { node.relay.loops.send { node.sessionsHere?.attachments.detach(number) } }
   }
 }

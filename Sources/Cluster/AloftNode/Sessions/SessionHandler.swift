@@ -59,66 +59,48 @@ extension Sessions {
   /// sessions. Nil removes the handler. Returns when this has taken effect. The sessions of the
   /// node's tool server stay with that.
   public func serve(_ handler: (any SessionHandler)?) async {
-    _ = await here { install(handler, behind: node.served?.filter, in: $0) }
+    await install { $0.handler = handler }
   }
 
   /// Puts a filter before this and all later handlers of the program.
   package func serve(through filter: any SessionFilter) async {
-    _ = await here { install(node.served?.handler, behind: filter, in: $0) }
+    await install { $0.filter = filter }
   }
 
-  private func install(
-    _ handler: (any SessionHandler)?, behind filter: (any SessionFilter)?, in inner: ClusterSessions
-  ) {
-    inner.serve(nil)
-    node.served = nil
-    filter?.passOthers(to: handler)
-    guard let first: any SessionHandler = filter ?? handler else { return }
-    let known = Known()
-    (known.handler, known.filter) = (handler, filter)
-    node.served = known
-    inner.serve { [owner = inner.owner] in notify(first, $0, known, owner) }
-  }
-
-  /// The handlers, and what each session was started with, also for events of those that don't
-  /// exist any more.
-  final class Known {
+  /// The receivers of the events of a node's sessions.
+  struct Handlers {
     var handler: (any SessionHandler)?
     var filter: (any SessionFilter)?
-    var starts = ShardedDictionary<SessionID, (principal: Principal, term: UInt64)>()
+  }
+
+  private func install(_ change: @escaping @Sendable (inout Handlers) -> Void) async {
+    _ = await node.onEndpoint { endpoint in
+      endpoint.serveSessions(of: node.relay, by: nil)
+      change(&node.served)
+      let served: Handlers = node.served
+      served.filter?.passOthers(to: served.handler)
+      guard let first: any SessionHandler = served.filter ?? served.handler else { return }
+      endpoint.serveSessions(of: node.relay) { notify(first, of: $0, $1, $2) }
+    }
+    // The home loop gets the handler first, and its first events are then ahead of the second job.
+    _ = await node.onLoop { $0.endpoint.loops.flushToProgram() }
+    _ = await node.onEndpoint { _ in }
   }
 
   private func notify(
-    _ handler: any SessionHandler, _ handling: SessionHandling, _ known: Known,
-    _ owner: SessionOwner
+    _ handler: any SessionHandler, of id: SessionID, _ served: ServedSession,
+    _ handling: SessionHandling
   ) {
+    var session = Session(id: id, principal: served.principal, sessions: self)
+    session.ownerTerm = served.fence.term
     switch handling {
-    case .started(let id, let principal, let view, let isNew):
-      known.starts[id] = (principal, OwnerFence(of: id, at: owner).term)
-      guard let session = session(id, known) else { return }
-      handler.started(session, Session.Contents(view), isNew: isNew)
-    case .changed(let id, let principal, let view):
-      known.starts[id]?.principal = principal
-      guard let session = session(id, known) else { return }
-      handler.changed(session, Session.Contents(view))
-    case .published(let id, let number):
-      guard let session = session(id, known) else { return }
-      handler.published(session, number: number)
-    case .ended(let id, let isExpired):
-      guard let session = session(id, known) else { return }
-      known.starts[id] = nil
-      handler.ended(session, isExpired: isExpired)
-    case .stopped(let id):
-      guard let session = session(id, known) else { return }
-      known.starts[id] = nil
-      handler.stopped(session)
+    case .started(_, let contents, let isNew):
+      handler.started(session, contents.withView(Session.Contents.init), isNew: isNew)
+    case .changed(_, let contents):
+      handler.changed(session, contents.withView(Session.Contents.init))
+    case .published(let number): handler.published(session, number: number)
+    case .ended(let isExpired): handler.ended(session, isExpired: isExpired)
+    case .stopped: handler.stopped(session)
     }
-  }
-
-  private func session(_ id: SessionID, _ known: Known) -> Session? {
-    guard let (principal, term) = known.starts[id] else { return nil }
-    var session = Session(id: id, principal: principal, sessions: self)
-    session.ownerTerm = term
-    return session
   }
 }

@@ -12,9 +12,9 @@ import Synchronization
 ///   node.sessions.put(bytes, to: id) { version, failure in ... }
 /// }
 /// ```
-/// All writes within one turn of the loop are one entry of the log. Each callback is called once,
-/// on the same loop, possibly before the call returns. A thread that is no loop is answered before
-/// the call returns, or on the node's loop.
+/// One thread's writes take effect in order. Each callback is called once, on the same loop,
+/// possibly before the call returns. A thread that is no loop is answered before the call returns,
+/// or on the node's loop.
 extension Sessions {
   /// The session's version after a write, or why it failed.
   public typealias Written = (_ version: UInt64, _ failure: SessionFailure?) -> Void
@@ -27,10 +27,7 @@ extension Sessions {
     _ answer: @escaping Written
   ) -> SessionID? {
     let isLocal: Bool = options.durability == .local
-    let id: SessionID? =
-      if isHome { inner?.mint(isLocal: isLocal) } else {
-        isLocal ? node.relay.newLocalID() : node.relay.newID()
-      }
+    let id: SessionID? = isLocal ? node.relay.newLocalID() : node.relay.newID()
     guard let id else { return nil }
     let operation = SessionOperation.create(options, name: [], state: Self.array(state))
     write(id, principal, operation, expected: nil, answer)
@@ -60,24 +57,31 @@ extension Sessions {
     write(id, principal, .close, expected: nil, answer)
   }
 
-  /// Reads the state, which is valid until the closure returns, and its version. When this node
-  /// serves the session, the closure is called before the call returns, and nothing is allocated.
-  /// Off the node's loop that holds once the session is attached or has been read, for states of
-  /// up to 64 KiB; those above 1 KiB take one allocation. The same holds on any loop for the copy
-  /// that an owner lends to a node that is attached, or keeps reading.
+  /// Reads the state, which is valid until the closure returns, and its version.
+  ///
+  /// When this node serves the session, and that is attached or has been read before, the closure
+  /// is called before the call returns. That holds for states of up to 64 KiB; those above 1 KiB
+  /// take one allocation. It also holds for the copy that an owner lends to a node that is
+  /// attached, or keeps reading. Other reads, and all of `local` sessions, are answered later.
   public func read(
     _ id: SessionID, principal: Principal = .anyone,
     _ answer: @escaping (_ state: RawSpan, _ version: UInt64, _ failure: SessionFailure?) -> Void
   ) {
-    guard isHome else { return readFromAfar(id, principal, answer) }
-    guard let inner else { return Self.fail(Self.ended, answer) }
-    let isHere = unsafe inner.reader.read(id, principal) { outcome, state in
-      unsafe answer(state.bytes, outcome.version, SessionFailure(outcome))
+    let isRead: Bool = node.relay.readNow(id, principal, .linearizable) {
+      unsafe answer($0.bytes.bytes, $0.version, nil)
     }
-    if isHere { return }
-    inner.query(.read, id, principal, deadline: deadline()) { outcome, view in
+    if !isRead { readByRequest(id, principal, answer) }
+  }
+
+  @inline(never)
+  private func readByRequest(
+    _ id: SessionID, _ principal: Principal,
+    _ answer: @escaping (RawSpan, UInt64, SessionFailure?) -> Void
+  ) {
+    node.relay.read(id, principal, .linearizable, milliseconds: milliseconds, isForProgram: true) {
+      outcome, view in
       if let view { return unsafe answer(view.bytes.bytes, view.version, nil) }
-      Self.fail(SessionFailure(outcome) ?? Self.ended, answer)
+      answer(RawSpan(), 0, SessionFailure(outcome) ?? Self.ended)
     }
   }
 
@@ -90,22 +94,16 @@ extension Sessions {
         _ place: Int, _ state: RawSpan, _ version: UInt64, _ failure: SessionFailure?
       ) -> Void
   ) {
-    guard isHome, let inner else {
-      for place in ids.indices {
-        read(ids[place], principal: principal) { answer(place, $0, $1, $2) }
-      }
-      return
-    }
-    unsafe inner.reader.read(ids, principal) { place, outcome, state in
-      unsafe answer(place, state.bytes, outcome.version, SessionFailure(outcome))
+    node.relay.readNow(ids, principal) { place, view in
+      unsafe answer(place, view.bytes.bytes, view.version, nil)
     } elsewhere: { place in
-      read(ids[place], principal: principal) { answer(place, $0, $1, $2) }
+      readByRequest(ids[place], principal) { answer(place, $0, $1, $2) }
     }
   }
 
   /// A session's ID as a text, as ``text(of:)`` makes it; nil before the node has joined.
   public func textNow(of id: SessionID) -> String? {
-    (isHome ? inner?.keys : node.relay.keys)?.text(id)
+    node.relay.keys?.text(id)
   }
 
   /// The ID that has this text, without a request; nil if this cluster never made the text. Use it
@@ -134,25 +132,17 @@ extension Sessions {
     guard let id: SessionID = keys.id(text: text) else {
       return answer(nil, RawSpan(), 0, SessionFailure(SessionOutcome(.unknown)))
     }
-    guard isHome, let inner else {
-      return read(id, principal: principal) { answer($2 == nil ? id : nil, $0, $1, $2) }
-    }
     // By way of `read`, each request would allocate one more closure.
-    let isHere: Bool = unsafe inner.reader.read(id, principal) { outcome, state in
-      let failure: SessionFailure? = SessionFailure(outcome)
-      unsafe answer(failure == nil ? id : nil, state.bytes, outcome.version, failure)
+    let isRead: Bool = node.relay.readNow(id, principal, .linearizable) {
+      unsafe answer(id, $0.bytes.bytes, $0.version, nil)
     }
-    if isHere { return }
-    inner.query(.read, id, principal, deadline: deadline()) { outcome, view in
-      if let view { return unsafe answer(id, view.bytes.bytes, view.version, nil) }
-      answer(nil, RawSpan(), 0, SessionFailure(outcome) ?? Self.ended)
-    }
+    if !isRead { readByRequest(id, principal) { answer($2 == nil ? id : nil, $0, $1, $2) } }
   }
 
   /// Waits for the cluster's secret, without which no text can be read.
   @inline(never)
   private func findOnceJoined(_ text: String, _ principal: Principal, _ answer: @escaping Found) {
-    node.relay.call { sessions, call in
+    node.relay.call(isForProgram: true) { sessions, call in
       sessions.whenReady(within: milliseconds) { _ in
         node.relay.keys
       } answer: { _ in
@@ -174,40 +164,36 @@ extension Sessions {
     guard let id = keys.id(text: text) else {
       return answer(nil, SessionFailure(SessionOutcome(.unknown)))
     }
-    guard isHome else { return attachFromAfar(id, principal, answer) }
-    attach(id, principal) { outcome, attachment in
-      answer(attachment, attachment == nil ? SessionFailure(outcome) ?? Self.ended : nil)
+    attach(id, principal, isForProgram: true) { result in
+      switch result {
+      case .success(let attachment): answer(attachment, nil)
+      case .failure(let failure): answer(nil, failure)
+      }
     }
   }
 
   func attach(
-    _ id: SessionID, _ principal: Principal,
-    _ answer: @escaping (SessionOutcome, SessionAttachment?) -> Void
+    _ id: SessionID, _ principal: Principal, isForProgram: Bool,
+    _ answer: @escaping (Result<SessionAttachment, SessionFailure>) -> Void
   ) {
-    guard let inner else { return answer(SessionOutcome(.notAccepting), nil) }
-    let key = Attachment.Key(id: id, principal: principal)
-    inner.attachments.attach(key, deadline: deadline()) { number, outcome, view in
-      let session = session(id, principal: principal)
-      answer(
-        outcome,
-        view.map {
-          SessionAttachment(session: session, contents: Session.Contents($0), number: number)
-        })
+    node.relay.call(isForProgram: isForProgram) { sessions, call in
+      let key = Attachment.Key(id: id, principal: principal)
+      sessions.attachments.attach(key, deadline: deadline()) { number, outcome, view in
+        call.finish(
+          view == nil ? outcome : SessionOutcome(.done, result: .attachment(number)), view)
+      }
+    } answer: { outcome, view in
+      guard let view else { return answer(.failure(SessionFailure(outcome) ?? Self.ended)) }
+      let attachment = SessionAttachment(
+        session: session(id, principal: principal), contents: Session.Contents(view),
+        number: outcome.result.attachment)
+      answer(.success(attachment))
     }
-  }
-
-  static func fail(
-    _ failure: SessionFailure, _ answer: (RawSpan, UInt64, SessionFailure?) -> Void
-  ) {
-    unsafe answer(UnsafeRawBufferPointer(start: nil, count: 0).bytes, 0, failure)
   }
 
   static let ended = SessionFailure(.notAccepting, "the node has ended")
   static let outsideCluster = SessionFailure(
     .notAccepting, "the node has not joined its cluster, or has ended")
-
-  private var isHome: Bool { node.eventLoop.isCurrent }
-  private var inner: ClusterSessions? { node.sessionsHere }
 
   func deadline() -> UInt64 {
     ClusterNode.monotonicNow() + patience.limitMilliseconds * 1_000_000
@@ -221,11 +207,9 @@ extension Sessions {
     _ id: SessionID, _ principal: Principal,
     _ operation: SessionOperation, expected: UInt64?, _ answer: @escaping Written
   ) {
-    guard isHome else { return writeFromAfar(id, principal, operation, expected: expected, answer) }
-    guard let inner else { return answer(0, Self.ended) }
     let request = SessionRequest(
       id: id, principal: principal, expected: expected, operation: operation)
-    inner.writeInOrder(request, deadline: deadline()) { outcome in
+    node.relay.write(request, milliseconds: milliseconds, isForProgram: true) { outcome, _ in
       answer(outcome.version, SessionFailure(outcome))
     }
   }

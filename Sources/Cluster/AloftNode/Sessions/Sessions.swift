@@ -180,7 +180,7 @@ public struct Sessions: Sendable {
     }
   }
 
-  /// Runs `body` with this node's sessions on their loop; nil after the end of the node or its
+  /// Runs `body` with this node's sessions on their home loop; nil after the end of the node or its
   /// runtime.
   package func here<Value: Sendable>(
     _ body: @escaping @Sendable (ClusterSessions) -> Value
@@ -196,7 +196,7 @@ package struct NodeRoute: SessionRoute {
   var ownerTerm: UInt64 = 0
 
   package func execute(_ body: sending @escaping () -> Void) {
-    node.relay.execute(body)
+    node.relay.loops.send(body)
   }
   package func enterUpdate(of id: SessionID) -> UpdateTurn {
     node.updates.enter(.session(id, principal))

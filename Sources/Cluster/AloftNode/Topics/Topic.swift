@@ -29,9 +29,7 @@ extension Sessions {
   }
 
   package var topicRoute: TopicRoute {
-    TopicRoute(
-      home: node.eventLoop.engineLoop, milliseconds: patience.shortLimitMilliseconds ?? .max
-    ) { [node] in node.sessionsHere }
+    TopicRoute(node.relay, milliseconds: milliseconds)
   }
 }
 
@@ -114,7 +112,7 @@ public struct Topic: Sendable {
     }
   }
 
-  /// Runs `body` on the node's loop, and returns what it answers with `done`.
+  /// Runs `body` on the node's home loop, and returns what it answers with `done`.
   func ask<Value: Sendable>(
     patience: Duration? = nil,
     _ body:

@@ -142,7 +142,7 @@ struct SessionRoutes: Sendable {
     do {
       response = try await next(request)
     } catch let error as HTTPError {
-      response = HTTPResponse(error == .notFound ? unknownRoute : error)
+      response = HTTPResponse(error == .unknownPath ? unknownRoute : error)
     } catch let refusal as ClientRefusal {
       let isDenied: Bool = refusal == .badToken || refusal == .expired
       response = HTTPResponse(

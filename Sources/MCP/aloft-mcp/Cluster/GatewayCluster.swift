@@ -73,15 +73,13 @@ final class GatewayCluster: Sendable {
     try await exit.listen(on: web, server)
     node.onCall { [self] call, bytes in
       let bytes = unsafe bytes.withUnsafeBytes { unsafe Array($0) }
-      // Asked here, on the node's loop, it costs no change of threads.
-      let incarnation: Int? = node.acceptingIncarnation
       Task(executorPreference: gateway.loop.executor) { [self] in
         // Sessions move away before the listener closes, which would break a tunnel that opens.
         let kind = bytes.first.flatMap(TunnelExit.Call.init)
         if gateway.isLeaving, kind == .open || kind == .call {
           return node.answer(call, [TunnelExit.Reply.declined.rawValue])
         }
-        node.answer(call, await reply(to: bytes, as: incarnation))
+        node.answer(call, await reply(to: bytes, as: node.acceptingIncarnation()))
       }
     }
     return Endpoints(gateway, endpoints.http, keeper: keeper, cluster: self)
@@ -128,7 +126,7 @@ final class GatewayCluster: Sendable {
 
   private func isHere(_ number: Int, _ incarnation: Int) async -> Bool {
     guard number == gateway.nodeNumber else { return false }
-    return (try? await node.eventLoop.run { self.node.acceptingIncarnation }) == incarnation
+    return await node.acceptingIncarnation() == incarnation
   }
 
   private func reply(to bytes: [UInt8], as incarnation: Int? = nil) async -> [UInt8] {

@@ -69,6 +69,11 @@ public struct LoopInbox: ~Copyable, Sendable {
   @inlinable @inline(__always)
   public func pushForeign(_ item: UInt) -> PushResult { core.pushForeign(item) }
 
+  /// Any thread. Returns false if the ring is full. Otherwise the caller has to ask `mustWake`
+  /// later, once for any number of items.
+  @inlinable @inline(__always)
+  public func pushForeignWithoutWaking(_ item: UInt) -> Bool { core.pushForeignWithoutWaking(item) }
+
   /// Any thread. Pushes an item with data in one of the caller's `cells` cells: a power of two, at
   /// most `foreignCapacity`. `fill` writes cell `index % cells`. The answer is `full` while that
   /// many items wait.

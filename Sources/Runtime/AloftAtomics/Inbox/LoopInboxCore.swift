@@ -76,6 +76,10 @@ public struct LoopInboxCore<Memory: AtomicMemory> {
     pushForeign(item, cells: foreignCapacity) { _ in }
   }
 
+  /// Returns false if the ring is full. Otherwise the caller has to ask `mustWake` later.
+  @inlinable @inline(__always)
+  public func pushForeignWithoutWaking(_ item: UInt) -> Bool { foreign.push(item) }
+
   /// Pushes an item with data in one of `cells` cells, of which `fill` gets the index.
   @inlinable @inline(__always)
   public func pushForeign(_ item: UInt, cells: Int, fill: (_ index: UInt) -> Void) -> PushResult {

@@ -28,6 +28,8 @@ package final class LimitLog: Sendable {
 
   /// The log of the runtime's service, which replaces standard error.
   package let log: Locked<Receiver?>
+  private let spelling: @Sendable (String) -> String
+  private let output: Receiver
   private let throttle: LogThrottle<String, Summary>
 
   /// Makes a log whose lines go to `output` until `log` is set. `spelling` translates the name of
@@ -38,11 +40,20 @@ package final class LimitLog: Sendable {
     output: @escaping Receiver = ErrorOutput.writeLine
   ) {
     let log: Locked<Receiver?> = .init(nil)
-    self.log = log
+    (self.log, self.spelling, self.output) = (log, spelling, output)
     throttle = LogThrottle(intervalMs: Self.intervalMs, clockNs: clockNs) { limit, summary in
       let others: String = summary.count > 1 ? " (and \(summary.count - 1) more reports)" : ""
       (log.value ?? output)("the limit \(spelling(limit)) was reached: \(summary.effect)\(others)")
     }
+  }
+
+  /// Makes a log whose lines `loop` passes to this log's receiver.
+  func forwarding(by loop: EventLoop) -> LimitLog {
+    let forwarding = LimitLog(spelling: spelling)
+    forwarding.log.value = { [log, output, number = loop.number] line in
+      EventLoop.withLoop(numbered: number) { _ in (log.value ?? output)(line) }
+    }
+    return forwarding
   }
 
   /// Reports that a limit has been enforced.

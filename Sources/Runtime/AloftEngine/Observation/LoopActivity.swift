@@ -20,7 +20,7 @@ package struct LoopActivity: ~Copyable {
 
   /// False while the loop polls, and while a host's own callbacks run on its thread.
   @inline(__always)
-  var isInTurn: Bool { phase.load(ordering: .relaxed) == .inTurn }
+  package var isInTurn: Bool { phase.load(ordering: .relaxed) == .inTurn }
 
   /// For the monitor, before it sleeps. False if the loop is in a turn.
   func unwatch() -> Bool {

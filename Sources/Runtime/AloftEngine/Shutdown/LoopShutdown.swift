@@ -10,7 +10,7 @@ package final class LoopShutdown {
   unowned var loop: EventLoop!
   /// The tag of the listener that this part drains; nil for the runtime's part.
   let listener: UInt16?
-  /// The node whose home this loop is, until it has stopped.
+  /// The part of a node that runs on this loop, until the node has stopped.
   package var node: (any DepartingNode)?
   private(set) lazy var drain = ConnectionDrain(self)
   /// In the runtime's part: the parts of the listeners that are draining, by their tags.
@@ -197,7 +197,8 @@ package final class LoopShutdown {
 
   /// Counts work that is given up, if the runtime is shutting down or the loop is ending.
   package func noteCutOff(_ kind: WorkKind, _ count: Int = 1) {
-    if isUnderWay || !loop.isRunning { cutOff[keyPath: kind] += count }
+    let isEnding: Bool = !loop.isRunning || loop.stopRequested.load(ordering: .relaxed)
+    if isUnderWay || isEnding { cutOff[keyPath: kind] += count }
   }
 
   /// Notes a wait that a time has ended, and that the program could have avoided.
@@ -350,7 +351,6 @@ package final class LoopShutdown {
     noteCutOff(\.tasks, loop.blockingJobs.count)
     noteCutOff(\.supervisors, loop.workers.supervisors.count)
     noteCutOff(\.leases, loop.homePools.unfinishedLeaseCount)
-    noteCutOff(\.nodes, node == nil ? 0 : 1)
     noteCutOff(\.holds, loop.holds.close())
     loop.overdueMs.store(0, ordering: .relaxed)
     node.take()?.loopEnds()

@@ -41,7 +41,8 @@ package final class RuntimeShutdown: @unchecked Sendable {
   }
 
   /// Any thread, once for a runtime. Returns at once.
-  package static func begin(_ loops: [EventLoop], within milliseconds: UInt64) {
+  package static func begin(_ programLoops: [EventLoop], within milliseconds: UInt64) {
+    let loops: [EventLoop] = programLoops.withNodeLoop
     let shutdown = RuntimeShutdown(loops, limitMs: milliseconds) {
       for loop in loops { loop.requestStop() }
     }

@@ -18,5 +18,5 @@ extension ShutdownOutcome {
   }
 
   /// The sum for the loops of a runtime, which have ended.
-  init(of loops: [EventLoop]) { self.init(sumOf: loops.map(\.shutdown.outcome)) }
+  init(of loops: [EventLoop]) { self.init(sumOf: loops.withNodeLoop.map(\.shutdown.outcome)) }
 }

@@ -73,6 +73,15 @@ package struct Transport {
     if !trySendShared(item) { spill(item) }
   }
 
+  /// Adds a job to the shared queue. The caller has to call `wakeIfAsleep` later.
+  package func sendWithoutWaking(_ body: sending @escaping () -> Void) {
+    let item: UInt = JobBox.makeItem(body)
+    guard overflow.isEmpty, rings.pushForeignWithoutWaking(item) else { return spill(item) }
+    _ = finishPush(.accepted)
+  }
+
+  package func wakeIfAsleep() { if rings.mustWake() { loop.driver.wake() } }
+
   /// Adds the messages that a `ForeignSender` has gathered. Only their mailboxes limit them.
   func sendShared(_ items: UnsafeBufferPointer<UInt>) {
     var result = BulkPushResult(accepted: 0, mustWake: false)

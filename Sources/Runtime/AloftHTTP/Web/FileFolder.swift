@@ -86,13 +86,13 @@ package struct FileFolder: Sendable {
     guard head.method == .get || head.method == .head else {
       return try RouteTable.rejection(allowing: ["GET"])
     }
-    guard let path = FolderPath(path) else { throw HTTPError.notFound }
+    guard let path = FolderPath(path) else { throw HTTPError.unknownPath }
     let names: [String] = path.names + (path.isDirectory ? ["index.html"] : [])
     let descriptor: Int32 = try open(names)
     var status = stat()
     guard unsafe fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
       close(descriptor)
-      guard status.st_mode & S_IFMT == S_IFDIR, !path.isDirectory else { throw HTTPError.notFound }
+      guard status.st_mode & S_IFMT == S_IFDIR, !path.isDirectory else { throw HTTPError.unknownPath }
       return Self.redirectToDirectory(head)
     }
     return try response(to: head, with: OpenFile(owning: descriptor), named: names[names.count - 1])
@@ -148,7 +148,7 @@ package struct FileFolder: Sendable {
       close(current)
       guard next >= 0 else {
         let isAbsent: Bool = [ENOENT, ENOTDIR, ELOOP, ENAMETOOLONG, EACCES, ENXIO].contains(code)
-        throw isAbsent ? HTTPError.notFound : OpenFile.error(code, "can't open a file of \(root)")
+        throw isAbsent ? HTTPError.unknownPath : OpenFile.error(code, "can't open a file of \(root)")
       }
       current = next
     }

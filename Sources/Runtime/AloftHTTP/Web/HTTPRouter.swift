@@ -229,6 +229,6 @@ extension HTTPServer {
   /// treated as in a server with a closure.
   public convenience init(_ options: Options = Options(), router: HTTPRouter) {
     self.init(
-      options, handler: TaskHandler({ _ in throw HTTPError.notFound }, routes: router.table))
+      options, handler: TaskHandler({ _ in throw HTTPError.unknownPath }, routes: router.table))
   }
 }

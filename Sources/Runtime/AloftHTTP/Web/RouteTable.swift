@@ -84,7 +84,7 @@ final class RouteTable: Sendable {
 
   /// Returns 405 with the allowed methods, and throws 404 if there are none.
   static func rejection(allowing methods: Set<String>) throws -> HTTPResponse {
-    guard !methods.isEmpty else { throw HTTPError.notFound }
+    guard !methods.isEmpty else { throw HTTPError.unknownPath }
     let list: String = methods.union(methods.contains("GET") ? ["HEAD"] : []).sorted()
       .joined(separator: ", ")
     var response = HTTPResponse(HTTPError(.methodNotAllowed, "this path takes only \(list)"))
@@ -94,5 +94,5 @@ final class RouteTable: Sendable {
 }
 
 extension HTTPError {
-  package static let notFound: HTTPError = .init(.notFound, "there is nothing at this path")
+  package static let unknownPath: HTTPError = .init(.notFound, "there is nothing at this path")
 }

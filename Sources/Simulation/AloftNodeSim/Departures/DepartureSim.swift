@@ -60,7 +60,7 @@ package final class DepartureSim {
 
   package func run() -> NodeSimResult {
     for host in sim.hosts {
-      host.onLaunch = { [unowned self] process in
+      host.onProgramLaunch = { [unowned self] process in
         programs.append(SimProgram(programs.count, host, process, in: self))
         if isUnderWay { programs.last?.beginSending() }
       }
@@ -86,7 +86,7 @@ package final class DepartureSim {
       for host in sim.hosts where host !== leaver { host.disk.delay = 5_000_000...30_000_000 }
     }
     sim.trace("\(leaver) ends by \(ending)")
-    sim.world.perform(on: departing.process.node.loop) { [self] in depart(departing) }
+    sim.world.perform(on: departing.process.loops[0]) { [self] in depart(departing) }
     sim.expect("no departure") { leaver.node == nil ? nil : "\(leaver) still runs" }
     // It may return before the others have agreed that it is down.
     if sim.chance(50) { sim.run(ms: sim.world.random.in(10...100)) }
@@ -106,20 +106,22 @@ package final class DepartureSim {
     }
   }
 
-  /// On the node's loop.
+  /// On the program's first loop.
   private func depart(_ program: SimProgram) {
     let node: ClusterNode = program.process.node
-    for _ in 0..<sim.world.random.below(12) { program.sendBurst(on: node.loop) }
+    for _ in 0..<sim.world.random.below(12) { program.sendBurst(on: node.endpoint.loop) }
     switch ending {
     case .ampleShutdown: shutDown(withinMs: 3_600_000)
     case .hastyShutdown:
       // Some of them are so far away that even the last moment isn't enough.
       if sim.chance(50) { leaver.process.distance = 80_000_000 }
       shutDown(withinMs: UInt64(sim.world.random.in(1...30)))
-    case .stop: node.departure.flush(.stop) { node.stop { self.shutDown(withinMs: 3_600_000) } }
+    case .stop:
+      node.endpoint.onEnd = { [unowned self] _ in shutDown(withinMs: 3_600_000) }
+      node.endpoint.loops.send { node.departure.flush(.stop) { node.stop {} } }
     case .leave:
       leaver.onLeft = { [unowned self] in shutDown(withinMs: 3_600_000) }
-      node.request(.leave) { _ in }
+      node.endpoint.loops.send { node.request(.leave) { _ in } }
     case .death:
       for host in sim.hosts where host !== leaver { program.send(.call, to: host, isEndless: true) }
       sim.after(ms: 0...20) { [self] in

@@ -49,9 +49,9 @@ final class SimProgram: ChannelTaker {
 
   private var sim: NodeSim { owner.sim }
   private var ledger: TrafficLedger { owner.ledger }
-  private var node: ClusterNode { process.node }
+  private var node: NodeEndpoint { process.node.endpoint }
 
-  /// Called on the node's loop, before any link comes up.
+  /// Called on the program's first loop, before any link comes up.
   init(_ number: Int, _ host: SimHost, _ process: SimHost.Launch, in owner: DepartureSim) {
     self.number = number
     self.host = host
@@ -65,7 +65,9 @@ final class SimProgram: ChannelTaker {
       called(call, number: unsafe bytes.loadUnaligned(as: Int.self))
     }
     node.onCancelled = { [unowned self] in cancelled($0) }
-    if owner.fault == .stopsWithoutFlush { node.departure.stop = { [node] in node.stop {} } }
+    if owner.fault == .stopsWithoutFlush {
+      process.node.departure.stop = { [home = process.node] in home.stop {} }
+    }
     openInbox()
     guard !hasHandlers else { return }
     later(ms: 20...400) { [self] in

@@ -9,7 +9,7 @@ import AloftQueue
 /// is asked to pause their mailboxes. If more come, it gets no credit.
 @safe
 final class DeferredPosts: @unchecked Sendable {
-  // @unchecked: used on the home loop only.
+  // @unchecked: used on the program loop only.
 
   /// Bytes from which on mailboxes are paused: those with a share worth it, until they have all.
   private static let pauseBytes: Int = 4 << 20
@@ -45,7 +45,7 @@ final class DeferredPosts: @unchecked Sendable {
   }
 
   /// It owns this object.
-  private unowned let node: ClusterNode
+  private unowned let node: NodeEndpoint
   fileprivate let peer: LinkPeer
   /// There is a queue, which may be empty, as long as a message waits at the mailbox.
   private var queues: [MailboxID: Queue] = [:]
@@ -55,7 +55,7 @@ final class DeferredPosts: @unchecked Sendable {
   /// When a mailbox last took one, or the first had to wait.
   private(set) var movedAt: UInt64
 
-  init(_ node: ClusterNode, _ peer: LinkPeer) {
+  init(_ node: NodeEndpoint, _ peer: LinkPeer) {
     self.node = node
     self.peer = peer
     movedAt = node.loop.turnTime
@@ -163,7 +163,7 @@ final class DeferredPosts: @unchecked Sendable {
   }
 }
 
-extension ClusterNode {
+extension NodeEndpoint {
   /// Messages for mailboxes here have arrived.
   package func posted(_ peer: LinkPeer, stream: UInt16, _ posts: inout PostReader) {
     if peer.isForeign { return }
@@ -176,6 +176,7 @@ extension ClusterNode {
       if deliver(post, of: peer, on: loop) { continue }
       let waiting: DeferredPosts = DeferredPosts(self, peer)
       deferredPosts[ObjectIdentifier(peer)] = waiting
+      startTicks()
       waiting.append(post)
       return deliver(&posts, beside: waiting)
     }

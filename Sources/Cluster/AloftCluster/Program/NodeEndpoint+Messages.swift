@@ -3,14 +3,14 @@ package import AloftLinks
 package import AloftMembership
 import AloftQueue
 
-extension ClusterNode {
+extension NodeEndpoint {
   func openGateway(to peer: LinkPeer) {
     if let former = gateways.removeValue(forKey: peer.id) { close(former) }
     // Names of the node's previous process are entered with the previous prefix.
     if prefixes.life(of: peer.id) != peer.life { names.removeAll(of: peer.id) }
     guard let prefix = prefixes.claim(for: peer.id, life: peer.life) else { return }
     let gateway = NodeGateway(self, peer, prefix: prefix)
-    var mailboxOptions = MailboxLimits(capacity: options.queueMax)
+    var mailboxOptions = MailboxLimits(capacity: queueMax)
     mailboxOptions.turnMax = 1_024
     guard let mailbox = try? loop.mailboxes.open(mailboxOptions, handler: gateway) else { return }
     gateway.mailbox = mailbox
@@ -27,7 +27,7 @@ extension ClusterNode {
   /// See `NodeGateway.drain`.
   func drainGateway(to peer: LinkPeer) -> Bool {
     guard let gateway: NodeGateway = gateways[peer.id], gateway.peer === peer else { return true }
-    return gateway.drain(delayingMonitors: !departure.awaitsWorkers)
+    return gateway.drain(delayingMonitors: !awaitsWorkers)
   }
 
   func calls(of peer: LinkPeer) -> MailboxCalls {
@@ -54,11 +54,22 @@ extension ClusterNode {
     }
   }
 
-  func tickMailboxes() {
-    for calls in mailboxCalls.values { calls.tick() }
-    for waiting in deferredPosts.values { waiting.tick() }
-    for gateway in gateways.values { gateway.tick() }
+  /// Ticks for as long as a mailbox's pause or call needs that.
+  func startTicks() {
+    guard tickTimer == nil, !isStopped else { return }
+    tickTimer = loop.timers.start(afterMilliseconds: Self.tickMs) { [self] in
+      tickTimer = nil
+      for calls in mailboxCalls.values { calls.tick() }
+      for waiting in deferredPosts.values { waiting.tick() }
+      for gateway in gateways.values { gateway.tick() }
+      let needsTicks: Bool =
+        !deferredPosts.isEmpty || mailboxCalls.values.contains(where: \.needsEveryTick)
+        || gateways.values.contains(where: \.needsEveryTick)
+      if needsTicks { startTicks() }
+    }
   }
+
+  private static var tickMs: UInt64 { 10 }
 
   /// Tells `told` of each name that this node and another one both have. Nil ends that.
   package func reportNameConflicts(to told: (([UInt8], NodeID) -> Void)?) {

@@ -10,10 +10,10 @@ import AloftQueue
 /// its senders get `full`, too.
 @safe
 final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
-  // @unchecked: used on the home loop only.
+  // @unchecked: used on the program loop only.
   //
   // The node retains its gateways, and closes them before it ends.
-  private unowned(unsafe) let node: ClusterNode
+  private unowned(unsafe) let node: NodeEndpoint
   private let counts: UnsafeMutablePointer<NodeStatistics>
   let prefix: UInt8
   var mailbox = MailboxID(rawValue: 0)
@@ -31,7 +31,7 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   /// From then on the node may be gone.
   private var isClosed: Bool = false
 
-  init(_ node: ClusterNode, _ peer: LinkPeer, prefix: UInt8) {
+  init(_ node: NodeEndpoint, _ peer: LinkPeer, prefix: UInt8) {
     unsafe self.node = node
     unsafe counts = node.counts
     self.prefix = prefix
@@ -64,7 +64,7 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   @inline(__always)
   private func send(_ block: MessageBlock) -> Bool {
     if block.hasAttachment, let ticket: CallTicket = block.ticket {
-      unsafe node.sessions.scheduler.stir()
+      unsafe node.startTicks()
       return unsafe node.calls(of: peer).send(block, ticket)
     }
     let header = unsafe block.header
@@ -81,7 +81,7 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   }
 
   func setPaused(_ id: MailboxID, _ isPaused: Bool) {
-    unsafe node.sessions.scheduler.stir()
+    unsafe node.startTicks()
     if isPaused, !isDraining { return unsafe pauses.pause(id, now: node.loop.turnTime) }
     pauses.resume(id)
     advancePauses()

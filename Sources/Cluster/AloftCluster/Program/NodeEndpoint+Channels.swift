@@ -18,7 +18,7 @@ package protocol ChannelTaker: AnyObject {
 }
 
 /// Channels: streams between nodes for the application.
-extension ClusterNode {
+extension NodeEndpoint {
   static func stream(_ channel: UInt8, isAcknowledged: Bool) -> UInt16 {
     NodeStream.channels + UInt16(channel) | (isAcknowledged ? LinkStream.acknowledged : 0)
   }
@@ -52,7 +52,7 @@ extension ClusterNode {
 
   /// Sends to all members with a link, at most once; returns the number of links that accepted it.
   package func broadcast(channel: UInt8, _ bytes: UnsafeRawBufferPointer) -> Int {
-    core.state.members.count { member in
+    view.state.members.count { member in
       unsafe send(to: member.id, channel: channel, isAcknowledged: false, bytes) == .accepted
     }
   }

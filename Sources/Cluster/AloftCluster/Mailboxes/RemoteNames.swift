@@ -17,14 +17,14 @@ import AloftRegistry
 /// What a link has told is kept as long as the link, because it is told once. A link can outlive
 /// its node's incarnation: the names are hidden until the node says that it has a new one.
 ///
-/// There may be hundreds of thousands of names, and the home loop has to handle other nodes'
+/// There may be hundreds of thousands of names, and the program loop has to handle other nodes'
 /// messages meanwhile: work on all names of a node is done in parts, with other work in between.
 ///
-/// Used on the home loop, except for the observer's calls.
+/// Used on the program loop, except for the observer's calls.
 final class RemoteNames: @unchecked Sendable {
-  // @unchecked: used on the home loop only.
+  // @unchecked: used on the program loop only.
   let names: Names
-  unowned var node: ClusterNode!
+  unowned var node: NodeEndpoint!
   private var hasBegun = false
   private var isDetached = false
   /// Names that were registered before the node was admitted.
@@ -422,10 +422,10 @@ final class RemoteNames: @unchecked Sendable {
 
   // MARK: Changes of the registry
 
-  /// Any thread: passes changes of the registry to the home loop. The registry keeps one observer;
-  /// of a runtime's nodes, which exist one after the other, it notifies the present one.
+  /// Any thread: passes changes of the registry to the program loop. The registry keeps one
+  /// observer; of a runtime's nodes, which exist one after the other, it notifies the present one.
   private final class Observer: NamesObserver, @unchecked Sendable {
-    // @unchecked: immutable except for this, which only the home loop uses.
+    // @unchecked: immutable except for this, which only the program loop uses.
     weak var names: RemoteNames?
     private let loop: EventLoop
 
