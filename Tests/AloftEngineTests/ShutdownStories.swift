@@ -28,7 +28,7 @@ struct ShutdownStories {
     }
 
     func acceptedCalls() -> any AcceptedWork { self }
-    func refuseMailboxMessages() -> any AcceptedWork { self }
+    func refuseMailboxMessages() -> (any AcceptedWork)? { self }
     func countUnfinished() -> Int { 0 }
     func loopEnds() {}
   }

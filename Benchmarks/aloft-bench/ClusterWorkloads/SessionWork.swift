@@ -141,8 +141,7 @@ final class SessionWork: NodePart, @unchecked Sendable {
   }
 }
 
-/// Reads that are many in a turn of the loop, and few enough that it has others to do: a node that
-/// doesn't hear of the others for long may not tell what its sessions are.
+/// Reads of many sessions at a time.
 private final class SessionReads: @unchecked Sendable {
   // @unchecked: used on the node's loop alone.
   private let node: Node
@@ -154,6 +153,7 @@ private final class SessionReads: @unchecked Sendable {
   // Else each read of a session would pay for two checks of the bench's own counts.
   @exclusivity(unchecked) private var good = 0
   @exclusivity(unchecked) private var bytes = 0
+  @exclusivity(unchecked) private var unanswered: Int = 0
   private var began: UInt64 = 0
   /// Some milliseconds' worth.
   private static let inTurn = 32_768
@@ -171,22 +171,23 @@ private final class SessionReads: @unchecked Sendable {
     goOn()
   }
 
+  /// A session's first read is answered later, so the next turn waits for this one's answers.
   private func goOn() {
-    let end = min(count, index + Self.inTurn)
-    let take = { [self] (_: Int, state: RawSpan, _: UInt64, failure: SessionFailure?) in
-      if failure == nil { good += 1 }
-      bytes &+= state.byteCount
-    }
-    for start in stride(from: index, to: end, by: 64) {
-      let places = start..<min(start + 64, end)
-      sessions.read(places.map { ids[$0 &* 7_919 % ids.count] }, take)
-    }
-    index = end
     guard index < count else {
       return done("read \(self.good) \(began) \(monotonicNow()) \(self.bytes)")
     }
-    // Not as a job, which would be done in the same turn.
-    _ = try? node.eventLoop.schedule(after: .milliseconds(1)) { self.goOn() }
+    let (first, end) = (index, min(count, index + Self.inTurn))
+    (index, unanswered) = (end, end - first)
+    let take = { [self] (_: Int, state: RawSpan, _: UInt64, failure: SessionFailure?) in
+      if failure == nil { good += 1 }
+      bytes &+= state.byteCount
+      unanswered -= 1
+      if unanswered == 0 { try? node.eventLoop.execute { self.goOn() } }
+    }
+    for start in stride(from: first, to: end, by: 64) {
+      let places = start..<min(start + 64, end)
+      sessions.read(places.map { ids[$0 &* 7_919 % ids.count] }, take)
+    }
   }
 }
 

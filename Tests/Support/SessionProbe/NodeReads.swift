@@ -3,17 +3,17 @@ import AloftNode
 import InstructionMarks
 
 /// `Sessions.read` of 1,000 sessions at the node that serves them, with marks around 10,000 reads:
-/// `session-probe home-reads FOLDER` on the node's loop, and `cached-reads` on another one.
+/// `session-probe cached-reads FOLDER`.
 final class NodeReads: @unchecked Sendable {
   // @unchecked: used on one loop.
   @exclusivity(unchecked) private var bytes: Int = 0
 
-  static func main(in folder: String, isAtHome: Bool) -> Never {
-    ProbeNode.main { try await run(in: folder, isAtHome: isAtHome) }
+  static func main(in folder: String) -> Never {
+    ProbeNode.main { try await run(in: folder) }
   }
 
-  private static func run(in folder: String, isAtHome: Bool) async throws {
-    let options: NodeOptions = ProbeNode.options(data: "\(folder)/\(isAtHome ? "home" : "cached")")
+  private static func run(in folder: String) async throws {
+    let options: NodeOptions = ProbeNode.options(data: "\(folder)/cached")
     let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
     let node: Node = try await runtime.join(options)
     let state: [UInt8] = Array(repeating: 7, count: Probe.stateBytes)
@@ -27,8 +27,7 @@ final class NodeReads: @unchecked Sendable {
       }
       ids.append(session.id)
     }
-    let loop: EventLoop = runtime.eventLoops[
-      isAtHome ? node.eventLoop.index : 1 - node.eventLoop.index]
+    let loop: EventLoop = runtime.eventLoops[1]
     try await loop.run { [ids] in NodeReads().count(node.sessions, ids) }
     await runtime.shutdown(within: .seconds(5))
   }

@@ -46,9 +46,7 @@ struct Probe {
       TopicReaders.main(in: words[1], isCounted: words[0] == "counted-readers")
     }
     if words.count == 2, words[0] == "ticks" { NodeTicks.main(in: words[1]) }
-    if words.count == 2, words[0].hasSuffix("-reads") {
-      NodeReads.main(in: words[1], isAtHome: words[0] == "home-reads")
-    }
+    if words.count == 2, words[0] == "cached-reads" { NodeReads.main(in: words[1]) }
     if words.count == 2, words[0].hasPrefix("forwarded-"),
       let style = ForwardedReads.Style(rawValue: String(words[0].dropFirst("forwarded-".count)))
     {

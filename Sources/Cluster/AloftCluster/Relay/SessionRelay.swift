@@ -14,6 +14,7 @@ package final class SessionRelay: @unchecked Sendable {
 
   /// A placement shouldn't be much older than the session that gets it.
   private static var spareIDsMax: Int { 256 }
+  private static var groupSize: Int { 16 }
 
   /// Nil after the node's end.
   @safe @exclusivity(unchecked) package private(set) var sessions: ClusterSessions?
@@ -107,12 +108,23 @@ package final class SessionRelay: @unchecked Sendable {
   }
 
   /// Passes each session that needs no request to `body`, and the others' places to `elsewhere`.
-  package func readNow(
-    _ ids: [SessionID], _ principal: Principal, _ body: (Int, SessionView) -> Void,
-    elsewhere: (Int) -> Void
+  /// The sessions of a group share one reading of the clock, and are prefetched together.
+  func readNow(
+    _ ids: [SessionID], _ principal: Principal,
+    _ body: (Int, SessionSummary, UnsafeRawBufferPointer) -> Void, elsewhere: (Int) -> Void
   ) {
-    for place in ids.indices where !readLatest(ids[place], principal, { body(place, $0) }) {
-      elsewhere(place)
+    for start in stride(from: 0, to: ids.count, by: Self.groupSize) {
+      let places: Range<Int> = start..<min(start + Self.groupSize, ids.count)
+      own.prefetch(ids[places])
+      let now: UInt64 = machine.now()
+      for place in places {
+        let id: SessionID = ids[place]
+        let isRead: Bool =
+          unsafe !id.isLocal
+          && (own.read(id, by: principal, now: now) { unsafe body(place, $0, $1) }
+            || borrowed.read(id, by: principal, now: now) { unsafe body(place, $0, $1) })
+        if !isRead { elsewhere(place) }
+      }
     }
   }
 

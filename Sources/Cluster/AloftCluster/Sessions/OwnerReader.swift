@@ -1,13 +1,13 @@
 import AloftClientCore
 import AloftEngine
 import AloftMembership
-package import AloftSession
+import AloftSession
 
 /// Answers queries from the committed state of this node's slots, as long as its lease runs. Reads
 /// without a request also find the copies that it has borrowed.
 package final class OwnerReader {
   /// Gets a read's outcome and the state, which is valid until the closure returns.
-  package typealias StateReceiver = (SessionOutcome, UnsafeRawBufferPointer) -> Void
+  private typealias StateReceiver = (SessionOutcome, UnsafeRawBufferPointer) -> Void
 
   /// As of the core's last event.
   @safe @exclusivity(unchecked) package internal(set) var acceptsUntil: UInt64 = 0
@@ -31,17 +31,6 @@ package final class OwnerReader {
   func isInTime(_ now: UInt64) -> Bool { now < acceptsUntil }
 
   // MARK: Reads without a request
-
-  /// Passes the session's state, if this node has it and it may be read now; otherwise returns
-  /// false, and the caller has to use `query`.
-  package func read(_ id: SessionID, _ principal: Principal, _ body: StateReceiver) -> Bool {
-    if owner.isForeign(id) {
-      return borrowed(id, principal, now: machine.now()) { unsafe body($0, $1.bytes) }
-    }
-    let now: UInt64 = machine.now()
-    guard isInTime(now) else { return false }
-    return unsafe report(owner.read(id, by: principal, now: now), body)
-  }
 
   /// Passes this node's borrowed copy of the session, or returns false. A node without any copies
   /// doesn't read the clock.
@@ -71,13 +60,13 @@ package final class OwnerReader {
     return true
   }
 
-  /// The same for many sessions, each with its index; `elsewhere` is called for those that need
-  /// `query`.
+  /// Passes the state of each session that may be read now, with its index. `elsewhere` is called
+  /// for those that need `query`.
   ///
   /// They are looked up in groups as of one moment, for which the clock is read once, and their
   /// memory is prefetched together. Later entries of the log are not applied before all of them
   /// have been passed.
-  package func read(
+  func read(
     _ ids: [SessionID], _ principal: Principal,
     _ body: (Int, SessionOutcome, UnsafeRawBufferPointer) -> Void, elsewhere: (Int) -> Void
   ) {
@@ -97,11 +86,7 @@ package final class OwnerReader {
         }
         for place in places {
           let reading: SessionReading = unsafe readings[place - start]
-          // The receiver of the previous one may have closed this one, if it is in this node's
-          // memory.
-          if case .found(let ref) = reading, !store.isStill(ref, ids[place]) {
-            elsewhere(place)
-          } else if unsafe !report(reading, { unsafe body(place, $0, $1) }) {
+          if unsafe !report(reading, { unsafe body(place, $0, $1) }) {
             elsewhere(place)
           }
         }

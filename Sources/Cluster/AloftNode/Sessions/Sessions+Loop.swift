@@ -94,10 +94,8 @@ extension Sessions {
         _ place: Int, _ state: RawSpan, _ version: UInt64, _ failure: SessionFailure?
       ) -> Void
   ) {
-    node.relay.readNow(ids, principal) { place, view in
-      unsafe answer(place, view.bytes.bytes, view.version, nil)
-    } elsewhere: { place in
-      readByRequest(ids[place], principal) { answer(place, $0, $1, $2) }
+    unsafe BulkRead.run(ids, principal, by: node.relay, milliseconds: milliseconds) {
+      unsafe answer($0, $2.bytes, $1.version, SessionFailure($1))
     }
   }
 

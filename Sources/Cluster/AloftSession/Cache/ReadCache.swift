@@ -87,6 +87,20 @@ package final class ReadCache: @unchecked Sendable {
     UInt(((id.high ^ id.low &* 0xBF58_476D_1CE4_E5B9) &* 0x9E37_79B9_7F4A_7C15) >> 32) | 1 << 31
   }
 
+  /// Any thread: has the processor load the sessions' entries of the index, and then their copies.
+  package func prefetch(_ ids: ArraySlice<SessionID>) {
+    let core = ReadCacheCore(root: root)
+    let index: HardwareMemory = core.index
+    let mask: UInt = index.read(0)
+    for id in ids { unsafe Prefetch.line(at: index.address(ofWord: 1 &+ Int(Self.hash(id) & mask))) }
+    for id in ids {
+      let entry: UInt = index.loadAcquire(1 &+ Int(Self.hash(id) & mask))
+      if entry == 0 { continue }
+      let head = unsafe UInt(bitPattern: core.block(entry).address(ofWord: 0))
+      Prefetch.bytes(4 * Prefetch.lineBytes, at: head)
+    }
+  }
+
   /// ``ReadCacheCore/read(_:by:now:_:)``, compiled for the real memory.
   package func read(
     _ id: SessionID, by principal: Principal, now: UInt64,

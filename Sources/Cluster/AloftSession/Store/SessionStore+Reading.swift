@@ -120,12 +120,6 @@ extension SessionStore {
     )
   }
 
-  /// Whether the reference is still to this session, and it wasn't removed since it was found.
-  @inline(__always)
-  package func isStill(_ ref: SessionRef, _ id: SessionID) -> Bool {
-    records[ref.number].isLinked && records[ref.number].isNamed(id)
-  }
-
   /// The number of the next event.
   package func nextEvent(_ ref: SessionRef) -> UInt64 { records[ref.number].nextEvent }
 
