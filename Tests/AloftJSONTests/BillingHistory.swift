@@ -223,7 +223,10 @@ struct BillingHistory {
         keys["\(attempt.entity) \(work)", default: []].append(attempt.id)
         let output: [UInt8] = try Ledger<Work>.stored(output: 1)
         let delay = UInt64(1 + random.below(1_000))
-        _ = attempt.loop.timers.start(afterMilliseconds: delay) { done(.success(output)) }
+        let loop: AloftEngine.EventLoop = attempt.loop
+        loop.executeUnrefused {
+          _ = loop.timers.start(afterMilliseconds: delay) { done(.success(output)) }
+        }
       } catch {
         done(.failure(EntityError(.invalid, "\(error)")))
       }

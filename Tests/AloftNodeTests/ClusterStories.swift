@@ -1,4 +1,6 @@
 import Aloft
+import AloftCluster
+import AloftMembership
 import AloftNode
 import Foundation
 import NodeSupport
@@ -325,11 +327,11 @@ struct ClusterStories {
       let node = nodes[2].node
       try await eventually("c accepts") { await node.status()?.isAccepting == true }
       // It is asked in the turn in which it stood still, before its timers have run.
-      let asked = Task(executorPreference: node.eventLoop.executor) {
+      let isAccepting: Bool? = await node.sessions.here { sessions in
         usleep(1_600_000)
-        return await node.status()
+        return sessions.node.status.isAccepting
       }
-      #expect(await asked.value?.isAccepting != true)
+      #expect(isAccepting == false)
     }
   }
 

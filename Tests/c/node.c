@@ -747,6 +747,7 @@ static void test_bad_input(void) {
   options.seeds_count = 1;
   EXPECT(ALOFT_EINVAL, aloft_node_join(runtime, &options, NULL, NULL, &node));
   options.seeds_count = 0;
+  OK(aloft_runtime_create(NULL, &runtime));
   EXPECT(ALOFT_ENODE, aloft_node_join(runtime, &options, NULL, NULL, &node));
   CHECK(strstr(aloft_last_error_message(), "/proc/no/such/place") != NULL);
   snprintf(second, sizeof second, "%s/second", root);
@@ -755,7 +756,8 @@ static void test_bad_input(void) {
   EXPECT(ALOFT_ENODE, aloft_node_join(runtime, &options, NULL, NULL, &node));
   CHECK(strstr(aloft_last_error_message(), "make room") != NULL);
   options.disk_reserve_bytes = 0;
-  EXPECT(ALOFT_ENODE, aloft_node_join(runtime, &options, NULL, NULL, &node));
+  OK(aloft_runtime_destroy(runtime));
+  EXPECT(ALOFT_ENODE, aloft_node_join(peers[0].runtime, &options, NULL, NULL, &node));
   CHECK(strstr(aloft_last_error_message(), "the runtime has a node") != NULL);
   EXPECT(ALOFT_EINVAL, aloft_node_slot_owner(peers[0].node, ALOFT_SLOTS));
   EXPECT(ALOFT_EINVAL, aloft_node_status_get(NULL, NULL));

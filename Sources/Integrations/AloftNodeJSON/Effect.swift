@@ -171,6 +171,7 @@ extension TypedEntity {
         done(.failure(failure))
       }
     }
-    return { task.cancelElsewhere() }
+    // Cancelling runs the program's cancellation handlers, which must not delay the home loop.
+    return { attempt.loop.executeSurely { task.cancel() } }
   }
 }

@@ -40,9 +40,9 @@ package final class SessionHandlerFeed: @unchecked Sendable {
   package typealias Handler = (SessionID, ServedSession, SessionHandling) -> Void
 
   /// With this many bytes on their way, further events wait. Each event counts as `eventBytes`
-  /// beside its state.
+  /// beside its state, so at most 1,024 are on their way.
   private static var backlogMax: Int { 4 << 20 }
-  private static var eventBytes: Int { 1 << 10 }
+  private static var eventBytes: Int { 4 << 10 }
   private static var stopsPerTurn: Int { 1_024 }
 
   private let relay: SessionRelay

@@ -49,7 +49,8 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
     }
   }
 
-  func cancel() { task?.cancelElsewhere() }
+  /// Cancelling runs the program's cancellation handlers, which must not delay the home loop.
+  func cancel() { loop.executeSurely { [task] in task?.cancel() } }
 
   private func run(from first: EntityStep) async {
     let address: UInt = CurrentTask.address
@@ -89,10 +90,4 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
       entity.worker.finish(answer)
     }
   }
-}
-
-extension Task {
-  /// Cancels the task from another thread. Cancelling runs the program's cancellation handlers,
-  /// which must not delay a node's home loop.
-  package func cancelElsewhere() { Task<Void, Never>.detached { cancel() } }
 }
