@@ -46,6 +46,15 @@ struct StoreElectionTests {
     #expect(node.read(at: after) == .seize(beats: 7))
   }
 
+  @Test(arguments: [false, true])
+  func aNodeThatLeadersDoNotAwaitLetsTheGracePeriodPass(isHeir: Bool) {
+    var node: Follower = Follower()
+    node.election.successionDelay = 2_000_000_000
+    node.hear(at: 0, isHeir: isHeir)
+    #expect(node.read(at: 1_999) == nil)
+    #expect(node.read(at: 2_000) == .seize(beats: 7))
+  }
+
   @Test func ownPausesAndASlowStoreAreNotHeldAgainstTheLeader() {
     var node: Follower = Follower()
     #expect(node.next(at: 1_000) == .follow)

@@ -13,7 +13,11 @@ extension ClusterNode {
     let lanes: StoreLanes = backend.lanes
     passKeysToStore()
     for lane in lanes.all {
-      lane.onFailure = { [self] in storeCallEnded($0, lanes) }
+      let isLog: Bool = lane === lanes.log
+      lane.onFailure = { [self] error in
+        if isLog, error != nil { handle(.storeFailed) }
+        storeCallEnded(error, lanes)
+      }
       lane.onAttempt = { [self] in
         let findings: StoreHistory.Findings = lanes.history.takeFindings()
         backend.act(on: findings)

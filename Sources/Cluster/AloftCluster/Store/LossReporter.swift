@@ -13,6 +13,8 @@ final class LossReporter {
 
   /// Whether the database's commits waited for a standby when its log was last read.
   var hasSynchronousStandby: Bool = false
+  /// When this node last found another database after one without a synchronous standby.
+  private(set) var unsafeFailoverAt: UInt64?
   private unowned let node: ClusterNode
   /// Of the databases that this process has been connected to, the present one last.
   private var identities: [UInt64] = []
@@ -30,6 +32,7 @@ final class LossReporter {
     if isMarked { hasLossMark = true }
     guard identity != 0, identity != identities.last else { return }
     if !identities.isEmpty, !hasSynchronousStandby {
+      unsafeFailoverAt = node.loop.machine.now()
       suspicion = (node.loop.machine.now() + Self.suspicionNs, node.core.state.appliedIndex)
     }
     identities = identities.suffix(8) + [identity]

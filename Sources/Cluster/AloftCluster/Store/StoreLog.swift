@@ -35,6 +35,9 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   private var postponed: (intent: LogCall.Intent, tokens: [UInt64])?
   /// The round of heartbeats for which it has written last.
   private var round: UInt64?
+  /// This node has the store's latest term, but mustn't act as the leader before `until`. It writes
+  /// heartbeats meanwhile, so that nobody replaces it.
+  private var succession: (until: UInt64, nextWriteAt: UInt64)?
   private var entriesSinceSnapshot: Int = 0
   private var snapshot: [UInt8] = []
   private var isApplying: Bool = false
@@ -103,7 +106,8 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   private func resignation(of node: ClusterNode) -> LogCall? {
     var own: StoreLeader = election.leader
     guard node.endReason == .left, own.holder == holder, own.last == appliedIndex,
-      !lanes.log.isBusy, postponed == nil, let entries: [[UInt8]] = node.core.resignation
+      !lanes.log.isBusy, postponed == nil, succession == nil,
+      let entries: [[UInt8]] = node.core.resignation
     else { return nil }
     own.resign(areLeasesOver: node.sessions.owner.isLastOwner)
     return LogCall(.propose(entries, snapshot: []), by: own)
@@ -144,12 +148,25 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     own.address = node.core.description.address
     own.peers = node.links.linkedPeers.count { $0.id.rawValue != 0 && !$0.isImpaired }
     if leadership.isSelf { return lead(as: own, node) }
+    if succession != nil { return keepTerm(as: own, node) }
+    election.successionDelay = successionDelay(of: node)
     let peers: Int = node.options.faults.contains(.deadLinksCount) ? own.peers : heardPeers(node)
     switch election.next(isNewcomer: node.core.isNewcomer, peers: peers, now: machine.now()) {
     case .follow: send(LogCall(.follow, by: own), tokens: nil)
     case .seize(let beats): send(LogCall(.seize(beats: beats), by: own), tokens: nil)
     case nil: break
     }
+  }
+
+  private func successionDelay(of node: ClusterNode) -> UInt64 {
+    node.options.faults.contains(.graceIgnored) ? 0 : node.core.successionDelay
+  }
+
+  private func keepTerm(as own: StoreLeader, _ node: ClusterNode) {
+    let now: UInt64 = machine.now()
+    guard let nextWriteAt: UInt64 = succession?.nextWriteAt, now >= nextWriteAt else { return }
+    succession?.nextWriteAt = now + node.core.beatInterval
+    send(LogCall(.propose([], snapshot: []), by: own), tokens: [])
   }
 
   /// The links that it would have in place of a leader that it doesn't hear. A link outlasts its
@@ -198,10 +215,22 @@ final class StoreLog: NodeLog, @unchecked Sendable {
         reading, verdict, tokens: postponed == nil ? tokens : [], began: began, to: node)
       // After the entries: a member that they declare dead must get no lease from this call. A
       // repetition that finds them stored writes nothing, and so grants nothing.
-      if isStored, reading.isPostponed || !isRepeated { node.handle(.confirmed(since: began)) }
+      if isStored, reading.isPostponed || !isRepeated, !mayHaveRival(at: began, node) {
+        node.handle(.confirmed(since: began))
+        if node.options.faults.contains(.leasesAwaitCommits) { node.handle(.storeFailed) }
+      }
       isApplying = false
       advance()
     }
+  }
+
+  /// Whether leases may still run that rest on entries which the database has lost in a failover.
+  private func mayHaveRival(at time: UInt64, _ node: ClusterNode) -> Bool {
+    guard node.core.hasGracePeriods, !node.options.faults.contains(.graceIgnored),
+      let failoverAt: UInt64 = losses.unsafeFailoverAt
+    else { return false }
+    let leaseNs: UInt64 = node.core.state.members.reduce(0) { max($0, node.core.lease(of: $1)) }
+    return time < failoverAt + LeaseGrace.length + leaseNs
   }
 
   private func endAfterLoss(_ node: ClusterNode) {
@@ -222,7 +251,8 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     let term: Term = Term(rawValue: leader.term)
     let isOwnTerm: Bool = leader.term == election.leader.term && leader.holder == holder
     let isStored: Bool = tokens != nil && isOwnTerm && verdict == .continues
-    if leader.term != election.leader.term { agreement.leaderChanged() }
+    let isNewTerm: Bool = leader.term != election.leader.term
+    if isNewTerm { agreement.leaderChanged() }
     let formerWriteAt: UInt64? = election.lastWrite(before: leader)
     election.read(leader, began: began, now: machine.now())
     if election.hasSeenLeaderWrite, namedTerm != leader.term {
@@ -244,8 +274,15 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     if leader.areLeasesOver, node.core.isNewcomer {
       for member in node.core.state.members { node.sessions.isGone(member.id, member.incarnation) }
     }
+    // After the entries, which may have ended this node's incarnation.
+    let delay: UInt64 = isNewTerm && leader.holder == holder ? successionDelay(of: node) : 0
+    if delay > 0 { succession = ((formerWriteAt ?? machine.now()) + delay, nextWriteAt: 0) }
+    if leader.holder == holder, machine.now() < succession?.until ?? 0 { return false }
+    succession = nil
     report(leader.node, term, isSelf: leader.holder == holder)
-    if leadership.isSelf, let formerWriteAt { node.handle(.succeeded(lastWrite: formerWriteAt)) }
+    if leadership.isSelf, delay == 0, let formerWriteAt {
+      node.handle(.succeeded(lastWrite: formerWriteAt))
+    }
     let isCommitted: Bool = isStored && !reading.isPostponed
     for token in tokens ?? [] {
       node.proposed(token: token, isCommitted ? .committed(index: leader.last) : .unknown)

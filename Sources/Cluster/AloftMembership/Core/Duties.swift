@@ -49,6 +49,11 @@ struct Duties {
     }
   }
 
+  /// Whether a proposal is under way that ends this incarnation, by its death or its departure.
+  func isEnding(_ incarnation: Incarnation) -> Bool {
+    isConvicting(incarnation) || isUnderWay(.depart(incarnation))
+  }
+
   var areLeasesUnderWay: Bool {
     proposals.values.contains {
       switch $0.command {

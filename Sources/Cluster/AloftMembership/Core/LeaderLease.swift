@@ -41,10 +41,11 @@ package struct LeaderLease {
   private(set) var need: LeaseNeed = LeaseNeed()
   package private(set) var round: UInt64 = 0
   private var backed: UInt64 = 0
-  /// A store backs rounds in place of a majority; up to this one so far.
+  /// A store backs rounds in place of a majority, as do all members during a ``LeaseGrace``.
   var hasStore: Bool = false
+  /// The last round that is backed in either way.
   private var confirmed: UInt64 = 0
-  /// The store has backed no round of an earlier leader that began after this time.
+  /// With a store, no round of an earlier leader that began after this time has been backed.
   private var formerGrantsEnd: UInt64 = 0
   private var term = Term(rawValue: 0)
   /// When this node last followed a leader or was one, in any term and in an earlier one.
@@ -70,8 +71,10 @@ package struct LeaderLease {
     beatAt = now
   }
 
-  mutating func noteFormerGrantsEnded(by time: UInt64) {
-    formerGrantsEnd = min(formerGrantsEnd, time)
+  /// No earlier leader has written to the store after this time. This node's answers may have
+  /// backed later rounds.
+  mutating func noteFormerWritesEnded(by time: UInt64) {
+    formerGrantsEnd = min(formerGrantsEnd, max(time, followedAt))
   }
 
   /// Begins the next round.
@@ -110,6 +113,18 @@ package struct LeaderLease {
       if begun[Self.place(last)] <= time { confirmed = last }
       last -= 1
     }
+  }
+
+  /// Confirms the rounds that each living member has answered in its present incarnation.
+  mutating func confirm(roundsAnsweredBy members: [Member], selfID: NodeID) {
+    var last: UInt64 = round
+    for member in members where member.isAlive && member.id != selfID {
+      guard let follower: Follower = followers[member.id],
+        follower.incarnation == member.incarnation, follower.answered > confirmed
+      else { return }
+      last = min(last, follower.answered)
+    }
+    confirmed = last
   }
 
   /// Returns true when more rounds are backed than before.

@@ -48,6 +48,9 @@ package struct StoreElection {
   package private(set) var hasSeenLeaderWrite: Bool = false
   /// The leader's silence that the lease allows for. It lengthens the time-out.
   package var tolerance: UInt64 = 0
+  /// The node's ``ClusterCore/successionDelay``. The node spends that time as a follower, so that
+  /// a member which needn't wait can take the lead first.
+  package var successionDelay: UInt64 = 0
   private let heartbeat: UInt64
   private let timeoutMin: UInt64
   /// When the last reading ended, and how long it took; nil if there is none to rely on.
@@ -91,7 +94,7 @@ package struct StoreElection {
   package mutating func forgetLastWrite() { write = nil }
 
   /// For a successor that has just taken the lead: a time by which the former leader had made its
-  /// last write; nil if that write isn't known. No lease began later, because each needs a write.
+  /// last write; nil if that write isn't known. A later lease needs a ``LeaseGrace``.
   package func lastWrite(before successor: StoreLeader) -> UInt64? {
     guard let write, successor.term == write.term &+ 1, successor.beats == write.beats &+ 1 else {
       return nil
@@ -114,12 +117,14 @@ package struct StoreElection {
   ///   leader.
   package mutating func next(isNewcomer: Bool, peers: Int, now: UInt64) -> Step? {
     guard let reading else { return .follow }
-    if leader.term == 0 || isHeir { return .seize(beats: nil) }
+    if leader.term == 0 || isHeir && successionDelay == 0 { return .seize(beats: nil) }
     if leader.hasResigned { return .seize(beats: leader.beats) }
     let timeout: UInt64 = max(timeoutMin, tolerance)
     let patience: UInt64 =
       isNewcomer ? timeout + 4 * timeoutMin : isLeaderGone ? 2 * heartbeat : timeout
-    if reading.at >= stillSince + patience + 3 * reading.took { return .seize(beats: leader.beats) }
+    if reading.at >= stillSince + max(patience + 3 * reading.took, successionDelay) {
+      return .seize(beats: leader.beats)
+    }
     // The leader reaches the store, but fewer nodes than this one.
     if !isNewcomer, reading.at >= heardAt + 3 * timeout, peers > leader.peers {
       return .seize(beats: nil)

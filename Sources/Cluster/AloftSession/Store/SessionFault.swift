@@ -88,4 +88,10 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case effectsRenamed
   /// An owner doesn't log the last use of a dormant session.
   case usesUnmarked
+  /// A leader on a store renews leases only when its commits return.
+  case leasesAwaitCommits
+  /// A leader on a store doesn't wait for the end of another leader's grace period.
+  case graceIgnored
+  /// A client refuses all overdue writes at once, however many they are.
+  case refusalsUnpaced
 }
