@@ -129,6 +129,8 @@ extension SessionClientCore {
       number, kind, body, deadline: deadline, session: session, answer)
     request.isStored = isStored
     request.age = RequestAge(askedAt: now)
+    // A write from the callback of a refusal mustn't pay for the next refusal.
+    if isStored, !isPumping { refusalBudget?.noteWrite(now: now) }
     let wait = deadline.saturatingMinus(now) / 1_000_000
     // The node answers a little before that, with what it knows.
     request.timer = loop.timers.start(
@@ -188,15 +190,27 @@ extension SessionClientCore {
     defer { isPumping = false }
     // A previous frame may have ended the connection.
     while let connection, connection.isUp, !connection.isBlocked,
-      let number: UInt32 = readWindow.next() ?? writeWindow.next()
+      let number: UInt32 = readWindow.next() ?? nextWrite()
     {
       if let request = requests[number], !request.isSent { send(request, connection) }
     }
   }
 
+  private func nextWrite() -> UInt32? {
+    refusalBudget?.isExhausted == true ? nil : writeWindow.next()
+  }
+
+  private func resumeRefusals() {
+    refusalBudget?.refill()
+    pump()
+  }
+
   private func send(_ request: ClientRequest, _ connection: ClientConnection) {
     let now: UInt64 = loop.machine.now()
     if !request.wasSent, isTooLate(request, now: now) {
+      if request.isStored, refusalBudget?.spend(now: now) == true {
+        loop.executeUnrefused { [weak self] in self?.resumeRefusals() }
+      }
       return unsafe finish(request, refuse(), UnsafeRawBufferPointer(start: nil, count: 0))
     }
     request.sentAt = now

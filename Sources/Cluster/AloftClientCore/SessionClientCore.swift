@@ -37,6 +37,8 @@ package final class SessionClientCore: @unchecked Sendable {
   let readWindow: SendWindow
   var bytesOnTheirWay = 0
   var isPumping = false
+  /// Nil only with a seeded fault.
+  var refusalBudget: RefusalBudget?
   /// Requests that this client has refused, and that no node has counted yet.
   var refusalsUnreported: UInt64 = 0
   /// Of writes.
@@ -78,6 +80,7 @@ package final class SessionClientCore: @unchecked Sendable {
     self.loop = loop
     self.hosts = hosts
     readWindow = faults.contains(.windowShared) ? writeWindow : SendWindow()
+    refusalBudget = faults.contains(.refusalsUnpaced) ? nil : RefusalBudget()
     routes = ClientRoutes(options.addresses, isShuffled: true, random: loop.machine.randomWord)
     guard !options.addresses.isEmpty else {
       throw ClientError("a client needs the address of at least one node")
