@@ -47,6 +47,12 @@ struct AloftSimCommand: ParsableCommand {
   @Option(help: "Let the database refuse this, and demand service beside it; with --sessions.")
   var refusal: DatabaseRefusal?
 
+  @Option(help: "Let the leader's commits wait for longer than a lease lasts; with --sessions.")
+  var congestion: CongestionStory?
+
+  @Flag(help: "Let thousands of a client's writes become overdue at one moment.")
+  var overdueWrites: Bool = false
+
   @Option(help: "Maximum latency of the network, in milliseconds.")
   var delayMs = 2
 
@@ -198,6 +204,7 @@ extension SessionFault: ExpressibleByArgument {}
 extension QueueStory: ExpressibleByArgument {}
 extension LinkFault: ExpressibleByArgument {}
 extension DatabaseRefusal: ExpressibleByArgument {}
+extension CongestionStory: ExpressibleByArgument {}
 extension DepartureFault: ExpressibleByArgument {}
 
 extension RaftFault: ExpressibleByArgument {

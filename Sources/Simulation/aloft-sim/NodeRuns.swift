@@ -11,12 +11,15 @@ extension AloftSimCommand {
   /// Faults that the simulator of membership makes by itself are simulated there, without sessions.
   func runsWholeNodes() throws -> Bool {
     if departures || overload || fairness || queueStory != nil { return true }
-    if entities || bank || shop { return true }
+    if entities || bank || shop || overdueWrites { return true }
     guard badLink == nil || sessions > 0 && nodes ?? 3 >= 3 else {
       throw ValidationError("--bad-link needs three nodes or more, and sessions: add --sessions 20")
     }
     guard sessions > 0 || refusal == nil else {
       throw ValidationError("--refusal needs sessions: add --sessions 20")
+    }
+    guard sessions > 0 || congestion == nil else {
+      throw ValidationError("--congestion needs sessions: add --sessions 20")
     }
     guard sessions > 0 || !store else {
       throw ValidationError("--store needs sessions: add --sessions 20")
@@ -40,6 +43,10 @@ extension AloftSimCommand {
     if bank { return BankSim(seed: seed, options: options).run() }
     if shop { return ShopSim(seed: seed, options: options).run() }
     if let refusal { return RefusalSim(seed: seed, options: options, refusal: refusal).run() }
+    if let congestion {
+      return CongestionSim(seed: seed, options: options, story: congestion).run()
+    }
+    if overdueWrites { return OverdueWritesSim(seed: seed, options: options).run() }
     guard departures else { return NodeSim(seed: seed, options: options).run() }
     return DepartureSim(seed: seed, options: options, fault: departureFault).run()
   }

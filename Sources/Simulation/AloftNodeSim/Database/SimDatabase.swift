@@ -1,4 +1,6 @@
+import AloftAtomics
 import AloftMembership
+import AloftPostgres
 import AloftSim
 
 /// A simulated PostgreSQL: a primary, its standby, and what goes wrong with them. Times in
@@ -13,8 +15,9 @@ package final class SimDatabase {
   private(set) var server: UInt64 = 1
   /// The way of a call, and that of its answer.
   var latency: ClosedRange<Int> = SimDatabase.usualLatency
-  /// What an entry of the journal takes beside that: for its commit, and for its bytes.
+  /// What a commit takes beside that, once the write-ahead log has been written up to its record.
   var commitNs: Int = 0
+  /// The disk of the write-ahead log, which all commits pass in their order.
   var bandwidth = SimBandwidth()
   /// Connections are refused until then.
   var downUntil: UInt64 = 0
@@ -37,14 +40,49 @@ package final class SimDatabase {
   private(set) var changesLostAt: UInt64 = 0
   /// What the standby has, while it gets nothing more.
   private var lagging: SimTables?
+  /// The leader's row as readers see it, while the commit of a newer one holds the row's lock.
+  private var lockedRow: (committed: StoreLeader, until: UInt64)?
 
   static let usualLatency: ClosedRange<Int> = 50_000...1_000_000
+  /// What the update of a small row adds to the write-ahead log, with its commit record.
+  private static let rowBytes: Int = 200
 
   init(_ standby: NodeSimOptions.Standby, in sim: NodeSim) {
     (self.standby, self.sim) = (standby, sim)
   }
 
   var isLagging: Bool { lagging != nil }
+
+  /// How long a commit that begins now waits for its own bytes, and for all that were logged before.
+  func commit(bytes: Int) -> Int { commitNs + bandwidth.transfer(bytes: bytes, now: sim.world.now) }
+
+  /// How long the leader's row stays locked by a commit that waits.
+  var rowLockNs: Int { Int(lockedRow?.until.saturatingMinus(sim.world.now) ?? 0) }
+
+  /// Performs a call on the log of members, and returns its answer with the time that it waits.
+  func perform(_ call: LogCall) -> (reading: LogReading, waitNs: Int) {
+    let lockNs: Int = rowLockNs
+    let committed: StoreLeader = lockNs > 0 ? lockedRow?.committed ?? tables.leader : tables.leader
+    let former: StoreLeader = tables.leader
+    var reading: LogReading = tables.perform(call)
+    if tables.leader != former {
+      let waitNs: Int = max(lockNs, commit(bytes: Self.rowBytes))
+      lockedRow = (committed, sim.world.now + UInt64(waitNs))
+      return (reading, waitNs)
+    }
+    var waitNs: Int = lockNs
+    // A plain reading takes no lock, and doesn't see what is still being committed.
+    if case .follow = call.intent, lockNs > 0 {
+      reading.leader = committed
+      reading.entries.removeAll { $0.index > committed.last }
+      waitNs = 0
+    }
+    // A reader of a new term or entry writes, so that it knows that the standby has them.
+    if (reading.leader.term, reading.leader.last) != (call.caller.term, call.caller.last) {
+      waitNs = max(waitNs, commit(bytes: Self.rowBytes))
+    }
+    return (reading, waitNs)
+  }
 
   /// The asynchronous standby gets nothing from now on.
   package func beginLag() {
@@ -58,6 +96,7 @@ package final class SimDatabase {
   package func promote(afterMs: Int) {
     let former: SimTables = exchange(&tables, with: lagging.take() ?? tables)
     (server, downUntil) = (server + 1, sim.world.now + UInt64(afterMs) * 1_000_000)
+    lockedRow = nil
     let hasLostChanges: Bool =
       former.lastChange != tables.lastChange || former.leader.term != tables.leader.term
     let lostWrites: Int = former.appends - tables.appends

@@ -16,7 +16,7 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   private enum Fate { case answered, answerLost, failed }
 
   /// What the database may refuse a statement.
-  private enum Need { case journal, log, space }
+  private enum Need { case journal, log, leaderRow, space }
 
   private let database: SimDatabase
   private let history: StoreHistory
@@ -143,6 +143,7 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   private func checkRefusal(of needs: Set<Need>) throws(PostgresError) {
     if needs.contains(.journal) && database.isJournalLocked
       || needs.contains(.log) && database.isLogLocked
+      || needs.contains(.leaderRow) && database.rowLockNs > Self.lockTimeout
     {
       diskNs = Int(Self.lockTimeout)
       throw PostgresError("canceling statement due to lock timeout", state: "55P03")
@@ -191,7 +192,13 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
     var isPostponed: Bool = false
     if case .propose = request.intent { isPostponed = database.isLogLocked && !caller.hasResigned }
     let call: LogCall = isPostponed ? LogCall(.propose([], snapshot: []), by: caller) : request
-    var reading: LogReading = try statement(needs: isPostponed ? [] : [.log]) { $0.perform(call) }
+    var needs: Set<Need> = isPostponed ? [] : [.log]
+    if case .seize = request.intent { needs.insert(.leaderRow) }
+    var reading: LogReading = try statement(needs: needs) { _ in
+      let answer: (reading: LogReading, waitNs: Int) = database.perform(call)
+      diskNs = answer.waitNs
+      return answer.reading
+    }
     reading.isPostponed = isPostponed && reading.leader.holder == caller.holder
     reading.isReplicated = isLastEntryReplicated
     try history.note(reading)
@@ -211,7 +218,7 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   func append(_ entry: [UInt8], after position: StreamPosition) throws -> JournalOutcome {
     let outcome: JournalOutcome = try statement(needs: [.journal, .space]) { tables in
       tables.appends += 1
-      diskNs = database.commitNs + database.bandwidth.transfer(bytes: entry.count, now: world.now)
+      diskNs = database.commit(bytes: entry.count)
       return tables.journal.append(entry, after: position)
     }
     try history.note(outcome, head: (position.stream, position.number + 1))

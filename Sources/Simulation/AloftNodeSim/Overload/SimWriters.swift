@@ -35,7 +35,7 @@ final class SimWriters {
   private let bytes: Int
   private let principal: String
   private var callers: [SimCaller] = []
-  private var loops: [EventLoop] = []
+  private(set) var loops: [EventLoop] = []
   private var targets: [Target] = []
   private var lastNumber: UInt64 = 0
 
