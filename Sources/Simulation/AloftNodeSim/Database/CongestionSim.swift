@@ -7,7 +7,7 @@ import AloftSimRandom
 package enum CongestionStory: String, CaseIterable, Sendable {
   /// The write-ahead log has bursts of whole pages, each of which outlasts a lease.
   case fullPages
-  /// The standby is promoted. Only a follower reaches it, and soon loses its link to the leader.
+  /// Only a follower reaches the database, or its promoted standby, and soon loses the leader.
   case memberSucceeds
   /// The standby is promoted. Only a new node reaches it, and that node reaches no member.
   case newcomerSucceeds
@@ -80,7 +80,7 @@ package struct CongestionSim {
     database.unreachableUntil = [leader.number: endsAt]
     if story == .newcomerAfterRestart {
       database.downUntil = sim.world.now + 50_000_000
-    } else {
+    } else if story != .memberSucceeds || sim.chance(50) {
       database.promote(afterMs: sim.world.random.in(0...100))
     }
     if story == .memberSucceeds { sim.run(ms: sim.world.random.in(0...300)) }
