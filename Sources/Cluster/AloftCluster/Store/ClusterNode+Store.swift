@@ -13,11 +13,7 @@ extension ClusterNode {
     let lanes: StoreLanes = backend.lanes
     passKeysToStore()
     for lane in lanes.all {
-      let isLog: Bool = lane === lanes.log
-      lane.onFailure = { [self] error in
-        if isLog, error != nil { handle(.storeFailed) }
-        storeCallEnded(error, lanes)
-      }
+      lane.onFailure = { [self] in storeCallEnded($0, lanes) }
       lane.onAttempt = { [self] in
         let findings: StoreHistory.Findings = lanes.history.takeFindings()
         backend.act(on: findings)

@@ -142,6 +142,8 @@ final class StoreLog: NodeLog, @unchecked Sendable {
 
   /// Makes the next call, if one is due; at each tick, too.
   func advance() {
+    // A call that has failed isn't merely waiting for its commit.
+    if lanes.log.failure != nil { node?.core.lease.grace.end() }
     guard let node, lanes.isPrepared, !lanes.log.isBusy, !isApplying else { return }
     var own: StoreLeader = election.leader
     (own.holder, own.node) = (holder, node.core.identity.id)
@@ -159,7 +161,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   }
 
   private func successionDelay(of node: ClusterNode) -> UInt64 {
-    node.options.faults.contains(.graceIgnored) ? 0 : node.core.successionDelay
+    node.options.faults.contains(.graceIgnored) ? 0 : LeaseGrace.successionDelay(of: node.core)
   }
 
   private func keepTerm(as own: StoreLeader, _ node: ClusterNode) {
@@ -216,17 +218,23 @@ final class StoreLog: NodeLog, @unchecked Sendable {
       // After the entries: a member that they declare dead must get no lease from this call. A
       // repetition that finds them stored writes nothing, and so grants nothing.
       if isStored, reading.isPostponed || !isRepeated, !mayHaveRival(at: began, node) {
-        node.handle(.confirmed(since: began))
-        if node.options.faults.contains(.leasesAwaitCommits) { node.handle(.storeFailed) }
+        confirm(since: began, node)
       }
       isApplying = false
       advance()
     }
   }
 
+  private func confirm(since began: UInt64, _ node: ClusterNode) {
+    if LeaseGrace.applies(to: node.core.state), !node.options.faults.contains(.leasesAwaitCommits) {
+      node.core.lease.grace.begin(at: began)
+    }
+    node.handle(.confirmed(since: began))
+  }
+
   /// Whether leases may still run that rest on entries which the database has lost in a failover.
   private func mayHaveRival(at time: UInt64, _ node: ClusterNode) -> Bool {
-    guard node.core.hasGracePeriods, !node.options.faults.contains(.graceIgnored),
+    guard LeaseGrace.applies(to: node.core.state), !node.options.faults.contains(.graceIgnored),
       let failoverAt: UInt64 = losses.unsafeFailoverAt
     else { return false }
     let leaseNs: UInt64 = node.core.state.members.reduce(0) { max($0, node.core.lease(of: $1)) }

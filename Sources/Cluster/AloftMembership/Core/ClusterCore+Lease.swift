@@ -7,10 +7,7 @@ extension ClusterCore {
     countAnswers()
     for (id, contact) in links.sorted(by: { $0.key < $1.key }) {
       // A node that is down according to the log gets no lease, whether it knows that or not.
-      // Nor does one whose death is proposed: that entry says when its last lease began.
-      // On a store, other nodes may also read a member's departure before the leader does.
-      let isEnding: Bool =
-        hasStore ? duties.isEnding(contact.incarnation) : duties.isConvicting(contact.incarnation)
+      let isEnding: Bool = duties.isEnding(contact.incarnation, onStore: hasStore)
       let isCurrent: Bool = state.isCurrent(id, contact.incarnation) && !isEnding
       let echo = isCurrent && isFormatServed ? lease.echo(to: id, contact.incarnation) : 0
       send(.beat(term: term, round: round, echo: echo), to: id, adding: .note(note(for: id)))
@@ -19,7 +16,7 @@ extension ClusterCore {
 
   mutating func countAnswers() {
     let wasBacked = lease.isBacked
-    confirmByAnswers()
+    if hasStore { lease.confirmByAnswers(of: state.members, to: identity, duties, now: now) }
     let length: UInt64 = leaseLength(grantedMs: isMember ? grantedMs(to: identity.id) : 0)
     let isBacked = lease.count(voters: voters, selfID: identity.id, lease: length)
     if isBacked { lease.measureOwn(now: now) }
@@ -50,7 +47,6 @@ extension ClusterCore {
     let isForThisLife: Bool = isMember && echo > phaseAt
     let length: UInt64 = leaseLength(grantedMs: isForThisLife ? note?.leaseMs ?? 0 : 0)
     guard lease.beat(term, echo: echo, lease: length, now: now) else { return }
-    if isForThisLife, echo <= now { grace.awaitedIncarnation = identity.incarnation }
     health.told(note ?? HealthNote(), isMember: isMember || phase == .arriving, now: now)
     // A node that doesn't get the log, or not yet, learns the leader from this message.
     if leader == nil || term > self.term { leader = node }

@@ -178,7 +178,6 @@ extension ClusterCore {
       duties.reset(now: now)
       checkup = Checkup()
       leaseLengths.interrupt()
-      grace.end()
     }
     if wasLeader { lease.mayHaveFollowed(until: now) }
     // They ask again, and get an answer from the next leader.

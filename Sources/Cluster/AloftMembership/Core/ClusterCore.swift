@@ -101,7 +101,6 @@ package struct ClusterCore {
   var downSince: [Incarnation: UInt64] = [:]
   var detector: FailureDetector
   package var lease = LeaderLease()
-  var grace: LeaseGrace = .init()
   /// When this node last learned that the log's voters have changed.
   var votersChangedAt: UInt64 = 0
   var duties = Duties()
@@ -175,8 +174,9 @@ package struct ClusterCore {
       duties.isDue = true
       updateLinks()
     case .logEnded(let reason): stop(.logEnded(reason))
-    case .confirmed(let time): storeConfirmed(since: time)
-    case .storeFailed: grace.end()
+    case .confirmed(let time):
+      lease.confirm(roundsBefore: time)
+      if isLeader { countAnswers() }
     case .succeeded(let time): lease.noteFormerWritesEnded(by: time)
     case .sessionsLost: if isMember { endOwnLife() }
     case .requested(let request, let token): requested(request, token)

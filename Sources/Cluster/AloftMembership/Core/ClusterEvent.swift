@@ -46,8 +46,6 @@ package enum ClusterEvent: Sendable {
   case logEnded(reason: String)
   /// The store has confirmed that this node leads, in a call that began at this time.
   case confirmed(since: UInt64)
-  /// A call on the store's log has failed, so it isn't merely waiting for its commit.
-  case storeFailed
   /// This node has just become the leader, and no other has written to the store since this time.
   case succeeded(lastWrite: UInt64)
   /// The store has lost sessions of this node, which needs a new incarnation to load them again.

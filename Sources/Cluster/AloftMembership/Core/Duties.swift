@@ -49,9 +49,11 @@ struct Duties {
     }
   }
 
-  /// Whether a proposal is under way that ends this incarnation, by its death or its departure.
-  func isEnding(_ incarnation: Incarnation) -> Bool {
-    isConvicting(incarnation) || isUnderWay(.depart(incarnation))
+  /// Whether a proposal is under way during which this incarnation may get no lease. The entry of a
+  /// death says when the last lease began. On a store, other nodes may also read a departure before
+  /// the leader's call returns, and count the lease from then.
+  func isEnding(_ incarnation: Incarnation, onStore: Bool) -> Bool {
+    isConvicting(incarnation) || onStore && isUnderWay(.depart(incarnation))
   }
 
   var areLeasesUnderWay: Bool {

@@ -34,6 +34,10 @@ package struct LeaderLease {
 
   /// Until when this node may accept requests.
   private(set) var until: UInt64 = 0
+  /// When its latest lease began.
+  private(set) var renewedFrom: UInt64 = 0
+  /// On a leader, the store's client begins and ends this period.
+  package var grace: LeaseGrace = .init()
   /// On a leader, when the next heartbeat is due.
   var beatAt: UInt64 = 0
   /// Whether the last round began late by an interval, as on a loop with long turns.
@@ -68,6 +72,7 @@ package struct LeaderLease {
     turn(to: term)
     (round, backed, confirmed, formerGrantsEnd) = (0, 0, 0, now)
     followers = [:]
+    grace.end()
     beatAt = now
   }
 
@@ -115,10 +120,15 @@ package struct LeaderLease {
     }
   }
 
-  /// Confirms the rounds that each living member has answered in its present incarnation.
-  mutating func confirm(roundsAnsweredBy members: [Member], selfID: NodeID) {
+  /// During a grace period, confirms the rounds that each living member has answered in its present
+  /// incarnation.
+  mutating func confirmByAnswers(
+    of members: [Member], to leader: NodeIdentity, _ duties: Duties, now: UInt64
+  ) {
+    // A confirmed round would renew the leader's own lease.
+    guard grace.covers(now), !duties.isEnding(leader.incarnation, onStore: true) else { return }
     var last: UInt64 = round
-    for member in members where member.isAlive && member.id != selfID {
+    for member in members where member.isAlive && member.id != leader.id {
       guard let follower: Follower = followers[member.id],
         follower.incarnation == member.incarnation, follower.answered > confirmed
       else { return }
@@ -137,8 +147,13 @@ package struct LeaderLease {
     let majority = reached[reached.count / 2]
     guard majority > backed else { return false }
     backed = majority
-    if round - backed < Self.length { until = max(until, begun[Self.place(backed)] + lease) }
+    if round - backed < Self.length { renew(from: begun[Self.place(backed)], length: lease) }
     return true
+  }
+
+  private mutating func renew(from time: UInt64, length: UInt64) {
+    until = max(until, time + length)
+    renewedFrom = max(renewedFrom, time)
   }
 
   /// More rounds are backed than before.
@@ -190,7 +205,7 @@ package struct LeaderLease {
     followedAt = now
     // A stamp from the future was made before the machine's clock began again, at its last boot.
     guard echo > 0, echo <= now else { return true }
-    until = max(until, echo + lease)
+    renew(from: echo, length: lease)
     need.renewed(from: echo, now: now)
     return true
   }

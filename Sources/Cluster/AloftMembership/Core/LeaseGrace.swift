@@ -25,48 +25,27 @@ package struct LeaseGrace {
   /// successor has to know its predecessor's value. Only a new format version may raise it.
   package static let length: UInt64 = 2_000_000_000
   /// The first format version at which every possible successor follows the rules.
-  static let formatVersionMin: UInt8 = Forms.causal
+  private static let formatVersionMin: UInt8 = Forms.causal
 
-  /// The last incarnation of this node that a leader has treated as a living member.
-  var awaitedIncarnation: Incarnation?
   private var endsAt: UInt64 = 0
 
   /// The store has committed a write of this leader, in a call that began at this time.
-  mutating func begin(at time: UInt64) { endsAt = max(endsAt, time + Self.length) }
+  package mutating func begin(at time: UInt64) { endsAt = max(endsAt, time + Self.length) }
 
   /// Ends the present grace period early.
-  mutating func end() { endsAt = 0 }
+  package mutating func end() { endsAt = 0 }
 
   func covers(_ time: UInt64) -> Bool { time < endsAt }
-}
 
-extension ClusterCore {
-  /// How long this node must let pass after a leader's last write before it acts as the successor,
-  /// in nanoseconds. The value holds for the entries that the node has applied.
-  package var successionDelay: UInt64 {
-    let isAwaited: Bool =
-      isMember && grace.awaitedIncarnation == identity.incarnation
-      && state.isCurrent(identity.id, identity.incarnation)
-    let mayHaveLeases: Bool = hasGracePeriods && state.members.contains(where: \.isAlive)
-    return mayHaveLeases && !isAwaited ? LeaseGrace.length : 0
-  }
+  /// Whether the leaders of a cluster on a store have grace periods.
+  package static func applies(to state: ClusterState) -> Bool { state.forms >= formatVersionMin }
 
-  /// Whether the leaders of this cluster renew leases while their commits wait.
-  package var hasGracePeriods: Bool { hasStore && state.forms >= LeaseGrace.formatVersionMin }
-
-  /// The store has confirmed that this node leads, in a call that began at this time.
-  mutating func storeConfirmed(since time: UInt64) {
-    lease.confirm(roundsBefore: time)
-    guard isLeader else { return }
-    if hasGracePeriods { grace.begin(at: time) }
-    if isMember { grace.awaitedIncarnation = identity.incarnation }
-    countAnswers()
-  }
-
-  /// During a grace period, backs the rounds that all living members have answered.
-  mutating func confirmByAnswers() {
-    // Other nodes may read the end of this leader's incarnation before its own call returns.
-    guard grace.covers(now), !duties.isEnding(identity.incarnation) else { return }
-    lease.confirm(roundsAnsweredBy: state.members, selfID: identity.id)
+  /// How long a node must let pass after a leader's last write before it acts as the successor, in
+  /// nanoseconds. The value holds for the entries that the node has applied.
+  package static func successionDelay(of node: borrowing ClusterCore) -> UInt64 {
+    guard applies(to: node.state), node.state.members.contains(where: \.isAlive) else { return 0 }
+    // A lease that began before the node's admission was granted to a former incarnation.
+    guard node.isMember, node.lease.renewedFrom > node.phaseAt else { return length }
+    return node.state.isCurrent(node.identity.id, node.identity.incarnation) ? 0 : length
   }
 }

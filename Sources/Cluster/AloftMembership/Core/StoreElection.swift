@@ -48,8 +48,8 @@ package struct StoreElection {
   package private(set) var hasSeenLeaderWrite: Bool = false
   /// The leader's silence that the lease allows for. It lengthens the time-out.
   package var tolerance: UInt64 = 0
-  /// The node's ``ClusterCore/successionDelay``. The node spends that time as a follower, so that
-  /// a member which needn't wait can take the lead first.
+  /// The node's ``LeaseGrace/successionDelay(of:)``. The node spends that time as a follower, so
+  /// that a member which needn't wait can take the lead first.
   package var successionDelay: UInt64 = 0
   private let heartbeat: UInt64
   private let timeoutMin: UInt64

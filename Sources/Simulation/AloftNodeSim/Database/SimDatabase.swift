@@ -53,7 +53,7 @@ package final class SimDatabase {
 
   var isLagging: Bool { lagging != nil }
 
-  /// How long a commit that begins now waits for its own bytes, and for all that were logged before.
+  /// How long a commit that begins now waits for its own bytes, and for all earlier ones.
   func commit(bytes: Int) -> Int { commitNs + bandwidth.transfer(bytes: bytes, now: sim.world.now) }
 
   /// How long the leader's row stays locked by a commit that waits.
