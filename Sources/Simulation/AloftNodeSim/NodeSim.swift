@@ -46,6 +46,7 @@ package final class NodeSim {
     (network.streamBytes, network.fragmentBytes) = (65_536...262_144, 64...32_768)
     (network.readBytes, network.readsPerArena) = (1_024...4_096, 2...3)
     (network.partialPolls, network.shortCalls, network.slotChunks) = (5, 3, 1)
+    network.hasProcessClocks = options.hasProcessClocks
     if !options.hasSmallSizes {
       network.readBytes = 65_536...65_536
       network.fragmentBytes = 32_768...65_536

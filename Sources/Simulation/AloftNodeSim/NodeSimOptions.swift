@@ -37,6 +37,8 @@ package struct NodeSimOptions: Sendable {
   package var hasFrontNode: Bool = false
   /// Files, reads and the distance of snapshots are small, so that a short history has many.
   package var hasSmallSizes: Bool = true
+  /// A long turn of one process doesn't stop the others: see ``SimOptions/hasProcessClocks``.
+  package var hasProcessClocks: Bool = false
   /// For how long faults happen.
   package var durationMs: Int = 4_000
   /// The latency of the network, in nanoseconds.

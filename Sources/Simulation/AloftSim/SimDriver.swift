@@ -208,7 +208,7 @@ package final class SimDriver: Driver {
 
   // MARK: Any thread
 
-  package func now() -> UInt64 { world.now - process.pausedTime }
+  package func now() -> UInt64 { max(world.now, process.busyUntil) - process.pausedTime }
 
   package func wake() {
     if losesWakes > 0, world.random.chance(losesWakes) { return }

@@ -23,6 +23,9 @@ package struct SimOptions: Sendable {
   package var slotChunks = 3
   /// Whether closed sockets linger, as the C shim's do. Otherwise they are gone at once.
   package var lingers: Bool = false
+  /// Whether the time that a turn spends passes for its own process only. Other processes then run
+  /// meanwhile, so `SimWorld.now` is monotonic for each process, but not across processes.
+  package var hasProcessClocks: Bool = false
   /// A seeded fault.
   package var fault = SimFault.none
 

@@ -31,6 +31,9 @@ package final class SimProcess {
   package var distance: UInt64 = 0
   /// The last time until which a turn had to wait for it.
   package internal(set) var heldUntil: UInt64 = 0
+  /// With ``SimOptions/hasProcessClocks``: the time that the process has reached. Its next turn
+  /// waits until the world has caught up.
+  var busyUntil: UInt64 = 0
   var pathFaults: [ObjectIdentifier: SimPathFault] = [:]
   var packetLimits: [ObjectIdentifier: Int] = [:]
 
@@ -51,7 +54,7 @@ package final class SimProcess {
 
   /// The first moment from this one at which it runs.
   func running(from now: UInt64) -> UInt64 {
-    let thawed: UInt64 = max(now, frozenUntil)
+    let thawed: UInt64 = max(now, frozenUntil, busyUntil)
     guard let throttle else { return thawed }
     let phase: UInt64 = (thawed - throttle) % Self.throttlePeriod
     return phase < Self.throttleQuota ? thawed : thawed + Self.throttlePeriod - phase

@@ -89,6 +89,11 @@ package final class SimWorld {
   /// Runs `body` on the loop, in one of its turns.
   package func perform(on loop: EventLoop, _ body: @escaping () -> Void) {
     let carried = Carried(body: body)
+    if options.hasProcessClocks {
+      // The caller may be a process that is ahead of the world. Its call can't arrive earlier.
+      let process: SimProcess = driver(of: loop).process
+      process.busyUntil = max(process.busyUntil, now)
+    }
     do {
       try loop.execute { carried.body() }
     } catch {
@@ -177,7 +182,11 @@ package final class SimWorld {
     case .turn(let driver, let token):
       guard driver.isDue(token) else { return }
       note(1, UInt64(driver.number))
+      let beganAt: UInt64 = now
       driver.turn()
+      guard options.hasProcessClocks else { return }
+      driver.process.busyUntil = max(driver.process.busyUntil, now)
+      now = beganAt
     case .arrive(let pipe, let bytes):
       if !defer_(happening, in: pipe) { arrive(pipe, bytes) }
     case .end(let pipe):

@@ -20,6 +20,7 @@ final class OverloadScene {
     options.sessionFaults = given.sessionFaults
     options.isTraced = given.isTraced
     options.hasSmallSizes = false
+    options.hasProcessClocks = true
     self.shape = shape
     sim = NodeSim(seed: seed, options: options)
   }
