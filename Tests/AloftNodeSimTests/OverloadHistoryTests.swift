@@ -16,6 +16,14 @@ struct OverloadHistoryTests {
   }
 
   @Test(
+    "When the programs of three nodes overload them, no owner keeps a long queue",
+    arguments: stores, [1_028, 1_064, 1_082])
+  func overloadOfPrograms(store: String, seed: Int) throws {
+    let run = try SimRun("--overload --seeds \(seed)...\(seed) \(store)")
+    #expect(run.status == 0, "\(run.output)")
+  }
+
+  @Test(
     "A fault under overload is found within 200 seeds",
     arguments: [(SessionFault.entriesRepeated, "a burst"), (.queuesUnbounded, "aren't busy")])
   func overloadFaults(fault: SessionFault, symptom: String) throws {

@@ -92,7 +92,7 @@ struct OverloadStories {
       return
     }
     #expect(owner.store.state(ref) == expected)
-    #expect(owner.pendingOperations == 0 && owner.backlog.count == 0)
+    #expect(owner.pendingOperations == 0 && owner.entries.isEmpty)
   }
 
   @Test("The writes that are pipelined behind a dropped one return without passing the log")

@@ -5,56 +5,75 @@ import Testing
 struct AdmissionTests {
   private static let ms: UInt64 = 1_000_000
 
+  private static let alice: Overload.Source = .writes(Principal(high: 1, low: 1))
+
   /// Whether a queue that moves all the time admits requests that have waited so long.
   private func admitted(
-    _ waitsMs: [UInt64], by limit: inout WaitLimit, from startMs: UInt64, limitMs: UInt64 = 10_000
+    _ waitsMs: [UInt64], in overload: Overload, atMs: UInt64, stage: WaitLimit.Stage = .owner,
+    of source: Overload.Source = alice, limitMs: UInt64 = 10_000, isMarked: Bool = false
   ) -> [Bool] {
-    for ms in stride(from: startMs - 10_000, through: startMs, by: 100) {
+    var limit = WaitLimit(stage, overload)
+    for ms in stride(from: atMs - 10_000, through: atMs, by: 100) {
       limit.noteProgress(now: ms * Self.ms)
     }
     return waitsMs.map {
-      let age = RequestAge(askedAt: (startMs - $0) * Self.ms)
-      return limit.admits(age, deadline: age.askedAt + limitMs * Self.ms, now: startMs * Self.ms)
+      var age = RequestAge(askedAt: (atMs - $0) * Self.ms)
+      age.isOfOverload = isMarked
+      let deadline: UInt64 = age.askedAt + limitMs * Self.ms
+      return limit.admits(age, of: source, deadline: deadline, now: atMs * Self.ms)
     }
   }
 
-  @Test("A queue is long until a request has waited too long, and short while it refuses")
+  @Test("Queues are long until a request has waited too long, and short while any of them refuses")
   func refusalsAtTheExit() {
-    var limit = WaitLimit(.owner)
-    let first: [Bool] = admitted([6_600, 6_700, 6_600, 400, 300], by: &limit, from: 20_000)
+    let overload = Overload()
+    let first: [Bool] = admitted([6_600, 6_700, 6_600, 400, 300], in: overload, atMs: 20_000)
     #expect(first == [true, false, false, false, true])
-    #expect(admitted([6_600], by: &limit, from: 40_000) == [true])
-    #expect(admitted([6_700, 400], by: &limit, from: 60_000) == [false, false])
-    // Its refusals have emptied it, which is no rest.
-    limit.noteIdle(now: 60_000 * Self.ms)
-    #expect(admitted([400], by: &limit, from: 60_100) == [false])
-    limit.noteIdle(now: 60_100 * Self.ms)
-    #expect(!limit.hasRefused(now: 61_100 * Self.ms))
+    #expect(admitted([300, 200], in: overload, atMs: 20_900, stage: .node) == [false, true])
+    #expect(admitted([200, 100], in: overload, atMs: 21_800, stage: .client) == [false, true])
+    #expect(admitted([6_600], in: overload, atMs: 22_800) == [true])
   }
 
-  @Test("The refusal of an impatient caller doesn't concern a patient one")
-  func impatience() {
-    var limit = WaitLimit(.owner)
-    #expect(admitted([700, 100], by: &limit, from: 20_000, limitMs: 1_000) == [false, false])
-    let age = RequestAge(askedAt: 16_000 * Self.ms)
-    let admits: Bool = limit.admits(age, deadline: 26_000 * Self.ms, now: 20_000 * Self.ms)
-    #expect(admits)
+  @Test("An overload concerns neither another principal, nor reads, nor a far more patient caller")
+  func bystanders() {
+    let overload = Overload()
+    #expect(admitted([700, 100], in: overload, atMs: 20_000, limitMs: 1_000) == [false, false])
+    #expect(admitted([4_000], in: overload, atMs: 20_000) == [true])
+    for other: Overload.Source in [.writes(.anyone), .reads(Principal(high: 1, low: 1))] {
+      #expect(admitted([600], in: overload, atMs: 20_000, of: other, limitMs: 1_000) == [true])
+    }
+  }
+
+  @Test("An overload travels forward with writes, and back with refusals of writes that waited")
+  func travel() {
+    let (caller, owner): (Overload, Overload) = (Overload(), Overload())
+    let (now, deadline): (UInt64, UInt64) = (20_000 * Self.ms, 29_000 * Self.ms)
+    var age = RequestAge(askedAt: now)
+    WaitLimit(.node, caller).noteRefusal(age, of: Self.alice, deadline: deadline, now: now)
+    caller.mark(&age, of: Self.alice, deadline: deadline, now: now)
+    #expect(!age.isOfOverload)
+    let old = RequestAge(askedAt: 19_000 * Self.ms)
+    WaitLimit(.node, caller).noteRefusal(old, of: Self.alice, deadline: deadline, now: now)
+    caller.mark(&age, of: Self.alice, deadline: deadline, now: now)
+    #expect(age.isOfOverload)
+    #expect(admitted([400], in: owner, atMs: 20_000, isMarked: true) == [false])
+    #expect(admitted([400], in: owner, atMs: 20_000) == [false])
   }
 
   @Test("An operator's limit is shorter or longer", arguments: [500, 7_000] as [UInt64])
   func operatorsLimit(maxMs: UInt64) {
-    var limit = WaitLimit(.owner, waitMaxNs: maxMs * Self.ms)
+    let overload = Overload(waitMaxNs: maxMs * Self.ms)
     let waits: [UInt64] = [maxMs, maxMs + 1, maxMs, maxMs / 2]
-    #expect(admitted(waits, by: &limit, from: 20_000) == [true, false, false, true])
+    #expect(admitted(waits, in: overload, atMs: 20_000) == [true, false, false, true])
   }
 
   @Test("The time of an outage doesn't count")
   func outage() {
-    var limit = WaitLimit(.owner)
+    var limit = WaitLimit(.owner, Overload())
     let age = RequestAge(askedAt: 1_000 * Self.ms)
     let admitted: [Bool] = [1_000, 7_000, 8_000].map { (ms: UInt64) in
       limit.noteProgress(now: ms * Self.ms)
-      return limit.admits(age, deadline: 11_000 * Self.ms, now: ms * Self.ms)
+      return limit.admits(age, of: Self.alice, deadline: 11_000 * Self.ms, now: ms * Self.ms)
     }
     #expect(admitted == [true, true, true])
   }

@@ -222,7 +222,7 @@ extension SessionClientCore {
     (request.isSent, request.wasSent) = (true, true)
     let window: SendWindow = window(of: request)
     window.onTheirWay += 1
-    window.limit.mark(&request.age, deadline: request.deadline, now: now)
+    overload.mark(&request.age, of: window.source, deadline: request.deadline, now: now)
     request.sentAmong = window.onTheirWay
     bytesOnTheirWay += request.body.count
     connection.send(request.frame(now: now))
@@ -232,8 +232,9 @@ extension SessionClientCore {
   /// Whether a request that hasn't been sent has waited too long behind others.
   private func isTooLate(_ request: ClientRequest, now: UInt64) -> Bool {
     let neededNs: UInt64 = request.isStored ? flight.usualNs : 0
-    return !window(of: request).limit.admits(
-      request.age, deadline: request.deadline, neededNs: neededNs, now: now)
+    let window: SendWindow = window(of: request)
+    return !window.limit.admits(
+      request.age, of: window.source, deadline: request.deadline, neededNs: neededNs, now: now)
   }
 
   /// Sends the next write of a session when one of its writes has been answered.
@@ -287,7 +288,7 @@ extension SessionClientCore {
       heldCount -= 1
       turns[session]?.waiting.noteOver()
     }
-    if window.count == 0 { window.noteIdle(now: now) }
+    if window.count == 0 { window.noteIdle() }
     unsafe request.answer(outcome, rest)
     pump()
   }

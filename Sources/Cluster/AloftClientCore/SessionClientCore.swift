@@ -33,8 +33,9 @@ package final class SessionClientCore: @unchecked Sendable {
   var turns: [String: ClientTurns] = [:]
   var heldCount = 0
   /// For the writes that wait for the cluster's storage, and for all other requests.
-  let writeWindow: SendWindow = .init()
+  let writeWindow: SendWindow
   let readWindow: SendWindow
+  let overload: Overload = .init()
   var bytesOnTheirWay = 0
   var isPumping = false
   /// Nil only with a seeded fault.
@@ -79,8 +80,10 @@ package final class SessionClientCore: @unchecked Sendable {
     hasPrefix = options.token.isPrefix
     self.loop = loop
     self.hosts = hosts
-    readWindow = faults.contains(.windowShared) ? writeWindow : SendWindow()
     refusalBudget = faults.contains(.refusalsUnpaced) ? nil : RefusalBudget()
+    writeWindow = SendWindow(of: .writes(.anyone), overload)
+    readWindow =
+      faults.contains(.windowShared) ? writeWindow : SendWindow(of: .reads(.anyone), overload)
     routes = ClientRoutes(options.addresses, isShuffled: true, random: loop.machine.randomWord)
     guard !options.addresses.isEmpty else {
       throw ClientError("a client needs the address of at least one node")
@@ -257,7 +260,7 @@ package final class SessionClientCore: @unchecked Sendable {
     lastProblem = nil
     leaveWindow(isServed: true)
     statistics.connections += 1
-    writeWindow.limit.waitMaxNs = connection.writeWaitMaxNs
+    overload.waitMaxNs = connection.writeWaitMaxNs
     become(.connected(connection.address, node: node))
     guard connection === self.connection else { return }
     for number in order { requests[number].map { window(of: $0).append(number) } }

@@ -103,7 +103,6 @@ extension ClientListener {
     let readAt: UInt64 = call.readAt
     var age = RequestAge(word: UInt32(truncatingIfNeeded: request.id.low), readAt: readAt)
     if sessions.store.has(.agesForgotten) { age = RequestAge(askedAt: readAt) }
-    arrival.queue?.limit.mark(&age, deadline: call.deadline, now: readAt)
     // The client's principal was authenticated; the one in the request is ignored.
     request.id = id
     request.principal = call.principal

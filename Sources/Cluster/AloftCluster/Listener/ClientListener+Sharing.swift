@@ -25,8 +25,8 @@ extension ClientListener {
 
   /// Adds an authenticated connection; returns false when its principal has its share.
   func enterShare(_ connection: ListenerConnection, _ grant: ClientGrant) -> Bool {
-    let waitMaxNs: UInt64? = sessions?.owner.limits.writeWaitMaxNs
-    let share = shares[grant.share] ?? PrincipalShare(writeWaitMaxNs: waitMaxNs)
+    let overload: Overload = sessions?.owner.overload ?? Overload()
+    let share = shares[grant.share] ?? PrincipalShare(of: grant.share, overload)
     guard share.connections < options.perPrincipalMax else { return false }
     if isFull {
       guard let other = largest(above: share.connections + 1) else { return false }
@@ -108,7 +108,8 @@ extension ClientListener {
   ) -> Bool {
     guard let call: ClientCall = unsafe call(in: frame, of: connection, wait) else { return true }
     let age = RequestAge(word: unsafe ClientWriteMark.age(in: frame), readAt: wait.time)
-    if queue.limit.admits(age, deadline: call.deadline, now: loop.machine.now()) { return true }
+    let now: UInt64 = loop.machine.now()
+    if queue.limit.admits(age, of: queue.source, deadline: call.deadline, now: now) { return true }
     shed(call, waiting: queue.requests)
     return false
   }
@@ -167,11 +168,7 @@ extension ClientListener {
     guard let queue: PrincipalQueue = call.queue else { return }
     queue.requests -= 1
     queue.bytes -= call.bytes
-    if queue.waiting.first != nil {
-      queue.limit.noteProgress(now: loop.machine.now())
-    } else if queue.requests == 0 {
-      queue.limit.noteIdle(now: loop.machine.now())
-    }
+    if queue.waiting.first != nil { queue.limit.noteProgress(now: loop.machine.now()) }
     goOnSoon(queue)
   }
 

@@ -9,12 +9,14 @@ final class PrincipalShare {
 
   var connections: Int = 0
   /// Writes that wait for the storage have their own queue, so that no read waits behind them.
-  private(set) lazy var writes: PrincipalQueue =
-    .init(isForWrites: true, waitMaxNs: writeWaitMaxNs)
-  private lazy var others: PrincipalQueue = .init(isForWrites: false)
-  private let writeWaitMaxNs: UInt64?
+  private(set) lazy var writes: PrincipalQueue = .init(of: .writes(principal), overload)
+  private lazy var others: PrincipalQueue = .init(of: .reads(principal), overload)
+  private let principal: Principal
+  private let overload: Overload
 
-  init(writeWaitMaxNs: UInt64?) { self.writeWaitMaxNs = writeWaitMaxNs }
+  init(of principal: Principal, _ overload: Overload) {
+    (self.principal, self.overload) = (principal, overload)
+  }
 
   /// Nil for a frame that is no request.
   func queue(for frame: UnsafeRawBufferPointer) -> PrincipalQueue? {
@@ -31,7 +33,7 @@ final class PrincipalShare {
 /// A principal's requests of one kind that are under way at a node, or wait until there are fewer.
 final class PrincipalQueue: @unchecked Sendable {
   // @unchecked: used on the node's home loop only.
-  let isForWrites: Bool
+  let source: Overload.Source
   var requests: Int = 0
   var bytes: Int = 0
   /// Of its connections' ``ParkedWrites``.
@@ -42,10 +44,11 @@ final class PrincipalQueue: @unchecked Sendable {
   var isDue: Bool = false
   var limit: WaitLimit
 
-  init(isForWrites: Bool, waitMaxNs: UInt64? = nil) {
-    self.isForWrites = isForWrites
-    limit = WaitLimit(.node, waitMaxNs: waitMaxNs)
+  init(of source: Overload.Source, _ overload: Overload) {
+    (self.source, limit) = (source, WaitLimit(.node, overload))
   }
+
+  var isForWrites: Bool { if case .writes = source { true } else { false } }
 }
 
 /// When a request was read that couldn't begin at once.

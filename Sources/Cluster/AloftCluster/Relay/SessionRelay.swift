@@ -18,7 +18,7 @@ package final class SessionRelay: @unchecked Sendable {
 
   /// Nil after the node's end.
   @safe @exclusivity(unchecked) package private(set) var sessions: ClusterSessions?
-  @safe @exclusivity(unchecked) private var limit: WaitLimit = .init(.node)
+  @safe @exclusivity(unchecked) private var limit: WaitLimit = .init(.node, Overload())
   private let own: ReadCache
   private let borrowed: ReadCache
   /// Never ahead of `SessionOwner.knownIndex`.
@@ -43,7 +43,7 @@ package final class SessionRelay: @unchecked Sendable {
 
   func begin(_ sessions: ClusterSessions) {
     self.sessions = sessions
-    limit.waitMaxNs = sessions.owner.limits.writeWaitMaxNs
+    limit = WaitLimit(.node, sessions.owner.overload)
   }
 
   /// A cluster has one secret for good.
@@ -162,15 +162,15 @@ package final class SessionRelay: @unchecked Sendable {
     let write: HomeRequest.Request = { sessions, call in
       let deadline: UInt64 = sentAt + UInt64(milliseconds) * 1_000_000
       let now: UInt64 = sessions.scheduler.now()
-      var age = RequestAge(askedAt: sentAt)
+      let age = RequestAge(askedAt: sentAt)
+      let source: Overload.Source = .writes(request.principal)
       sessions.relay.limit.noteProgress(now: now)
-      guard sessions.relay.limit.admits(age, deadline: deadline, now: now) else {
+      guard sessions.relay.limit.admits(age, of: source, deadline: deadline, now: now) else {
         let owner: SessionOwner = sessions.owner
         let outcome: SessionOutcome = owner.shed.refuse(at: .loop, waiting: owner.pendingOperations)
         sessions.scheduler.loop.limits.report(outcome)
         return call.finish(outcome)
       }
-      sessions.relay.limit.mark(&age, deadline: deadline, now: now)
       sessions.requests.writeInOrder(request, deadline: deadline, age: age) { call.finish($0) }
     }
     call(isForProgram: isForProgram, write, answer: answer)

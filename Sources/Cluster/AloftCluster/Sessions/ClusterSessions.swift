@@ -122,7 +122,7 @@ package final class ClusterSessions: @unchecked Sendable {
     (all.requestsOut, all.requestsIn) = (requests.forwarder.callCount, callCount)
     all.shed = owner.shed
     all.entities = entities.statistics
-    all.storageWaitNs = owner.backlog.waitNs + owner.queuedNs + requests.earlierWaitNs
+    all.storageWaitNs = max(owner.storageWaitNs, owner.queuedNs) + requests.earlierWaitNs
     all.requestsHeld = requests.router.waits
     (all.loans, all.recalls) = (borrower.loanCount, owner.lender.recallCount)
     (all.topics, all.historyBytes) = (store.histories.topicCount, store.histories.bytes)

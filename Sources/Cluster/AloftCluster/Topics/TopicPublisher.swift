@@ -44,7 +44,7 @@ final class TopicPublisher {
     self.owner = owner
     self.requests = requests
     ticket = topics.backlog.takeTicket()
-    limit = WaitLimit(.node, waitMaxNs: owner.limits.writeWaitMaxNs)
+    limit = WaitLimit(.node, owner.overload)
   }
 
   var count: Int { queue.count }
@@ -81,7 +81,8 @@ final class TopicPublisher {
         _ = removeFirst()
         continue
       }
-      guard limit.admits(first.age, deadline: first.deadline, now: owner.now) else {
+      let now: UInt64 = owner.now
+      guard limit.admits(first.age, of: .writes(.anyone), deadline: first.deadline, now: now) else {
         removeFirst().answer?(topics.shed(waiting: count), nil)
         continue
       }
@@ -117,8 +118,7 @@ final class TopicPublisher {
     let request = SessionRequest(
       id: address.id, principal: .anyone, key: requests.newKey(),
       operation: EventPublication.topicWrite(batch))
-    var age: RequestAge = queue[queue.startIndex].age
-    limit.mark(&age, deadline: deadline, now: owner.now)
+    let age: RequestAge = queue[queue.startIndex].age
     requests.write(request, deadline: deadline, age: age) { [self, batch] in
       answered($0, to: batch, address, deadline: deadline)
     }

@@ -12,7 +12,7 @@ package struct Backlog {
     package let enteredAt: UInt64
     /// The queue's cost at that time, with this piece.
     fileprivate let ahead: Int
-    fileprivate var cost: Int
+    fileprivate let cost: Int
   }
 
   /// The cost of all that had been served at some time.
@@ -21,10 +21,6 @@ package struct Backlog {
     var served: Int = 0
   }
 
-  /// What a request costs beside its bytes.
-  package static var overheadBytes: Int { 128 }
-  /// Work that takes less hasn't waited, and answers that are closer together are one batch.
-  package static var quickNs: UInt64 { 50_000_000 }
   /// The rate is that of the last one or two such periods.
   private static var ratePeriodNs: UInt64 { 3_000_000_000 }
   /// The first batch only starts the clock, and the second may be the end of an outage.
@@ -59,16 +55,10 @@ package struct Backlog {
   /// Whether work is waiting, and has made slow progress for a while.
   package var isCongested: Bool { batches >= Self.batchesMin }
 
-  /// Whether work is waiting, and the last was slow. A queue that its senders' windows keep short
-  /// may be so without ever being congested.
-  var isSlow: Bool { count > 0 && latencyNs >= Self.quickNs }
-
   /// How long new work would take; 0 unless the queue is congested.
   ///
   /// It is the smaller of two estimates. The rate errs in the middle of a large batch, and the last
   /// latency errs after a pause.
-  package var waitNs: UInt64 { waitNs(margin: 1) }
-
   private func waitNs(margin: Double) -> UInt64 {
     guard isCongested else { return 0 }
     let served = Double(max(1, latest.served - earlier.served))
@@ -111,13 +101,13 @@ package struct Backlog {
   @inline(__always)
   package mutating func serve(_ ticket: Ticket, now: UInt64) {
     latencyNs = now.saturatingMinus(ticket.enteredAt)
-    if latencyNs < Self.quickNs { batches = 0 } else { measure(ticket, now: now) }
+    if latencyNs < Overload.quickNs { batches = 0 } else { measure(ticket, now: now) }
     drop(ticket)
   }
 
   @inline(never)
   private mutating func measure(_ ticket: Ticket, now: UInt64) {
-    if batches == 0 || now >= batchAt + Self.quickNs {
+    if batches == 0 || now >= batchAt + Overload.quickNs {
       if batches == 1 { recent = latest }
       if batches == 1 || latest.time >= recent.time + Self.ratePeriodNs {
         earlier = recent
@@ -137,12 +127,5 @@ package struct Backlog {
     cost &-= ticket.cost
     assert(count >= 0 && cost >= count)
     if count == 0 { batches = 0 }
-  }
-
-  /// Removes a part of one piece.
-  mutating func reduce(_ ticket: inout Ticket, to rest: Int) {
-    assert(1...ticket.cost ~= rest)
-    cost -= ticket.cost - rest
-    ticket.cost = rest
   }
 }

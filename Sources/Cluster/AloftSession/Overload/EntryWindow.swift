@@ -42,7 +42,7 @@ struct EntryWindow {
   private(set) var entryBytes: Int = 0
   /// For the writes in flight and those of the next entry.
   private(set) var roomBytes: Int = 0
-  private(set) var flight: FlightTime = .init()
+  private var flight: FlightTime = .init()
   private let limits: SessionLimits
   private let entriesMax: Int
   private let firstBytes: Int
@@ -54,7 +54,6 @@ struct EntryWindow {
   private var smallFlightNs: UInt64?
   /// It was measured outside a probe, and so perhaps behind the entries of others.
   private var isLatencyInDoubt: Bool = false
-  private var overloadedUntil: UInt64 = 0
   private var usedAt: UInt64 = 0
   private var period: UInt64 = 0
   /// The owner's own operations may keep a probe from succeeding.
@@ -79,13 +78,13 @@ struct EntryWindow {
     roomBytes = min(isProbing ? Self.stepBytes / 2 : .max, bytes + entryBytes)
   }
 
+  /// How long an entry usually takes.
+  var flightNs: UInt64 { flight.usualNs }
+
   /// Whether so many bytes may be in flight. At its full size, only the number of entries counts.
   func admits(_ inFlight: Int) -> Bool { inFlight <= bytes || bytes == bytesMax }
 
   private var bytesMax: Int { entriesMax * limits.entryBytesMax }
-
-  /// Refusals keep the owner's queue short, which mustn't cost it its share of the storage.
-  mutating func noteOverload(now: UInt64) { overloadedUntil = now + Self.unusedNs }
 
   /// Time has passed.
   mutating func tick(now: UInt64) {
@@ -95,9 +94,12 @@ struct EntryWindow {
   }
 
   /// An entry is stored.
-  /// - Parameter queuedNs: how long the owner's writes wait for room.
+  /// - Parameters:
+  ///   - queuedNs: how long the owner's writes wait for room.
+  ///   - isRefusing: whether refusals keep that wait short, which mustn't cost the owner its share.
   mutating func note(
-    flightNs: UInt64, under load: Load, queuedNs: UInt64, clusterNowMs: UInt64, now: UInt64
+    flightNs: UInt64, under load: Load, queuedNs: UInt64, isRefusing: Bool, clusterNowMs: UInt64,
+    now: UInt64
   ) {
     flight.note(flightNs)
     let isUsed: Bool = queuedNs > 0 || 2 * load.bytes >= bytes
@@ -111,8 +113,7 @@ struct EntryWindow {
     }
     let latencyNs: UInt64 = latency(after: flightNs, under: load, isUsed: isUsed)
     self.latencyNs = latencyNs
-    let waitNs: UInt64 =
-      min(max(queuedNs, now < overloadedUntil ? Self.refusingNs : 0), Self.longNs)
+    let waitNs: UInt64 = min(max(queuedNs, isRefusing ? Self.refusingNs : 0), Self.longNs)
     let targetNs: UInt64 = target(for: latencyNs, slackNs: slack(under: load, waitNs: waitNs))
     guard flightNs <= targetNs else {
       // One slow flight may be a pause, and a light load isn't the cause of any.

@@ -27,47 +27,49 @@ package final class FairQueue {
     ) {
       (self.id, self.sequence, self.age, self.deadline) = (id, sequence, age, deadline)
       self.resume = resume
-      cost = bytes + Backlog.overheadBytes
+      cost = bytes + Overload.overheadBytes
     }
   }
 
+  /// The waiting writes of one principal. A lane ends when it is empty.
   private final class Lane {
+    let principal: Principal
+    /// Earlier waits don't count here, because the lane's writes may have come from a failed owner.
+    let beganAt: UInt64
     var writes: FIFO<Write> = .init()
     var cost: Int = 0
     /// What it may still take in this round.
-    var credit: Int = 0
-    var limit: WaitLimit
+    var credit: Int = FairQueue.quantum
 
-    init(waitMaxNs: UInt64?) { limit = WaitLimit(.owner, waitMaxNs: waitMaxNs) }
+    init(of principal: Principal, now: UInt64) { (self.principal, beganAt) = (principal, now) }
   }
 
   /// Of all writes; a principal leaves as much free as it has.
   private static let costMax: Int = 48 << 20
   /// A principal's bytes in one round.
   private static let quantum: Int = 4 << 10
-  private static let cleanupPeriodNs: UInt64 = 1_000_000_000
 
   /// The number of writes.
   @safe @exclusivity(unchecked) package private(set) var count: Int = 0
   private let owner: SessionOwner
   private var cost: Int = 0
-  /// An empty one stays while it remembers an overload.
   private var lanes: [Principal: Lane] = [:]
-  /// Those that have writes.
   private var turns: FIFO<Lane> = .init()
+  /// Judges the wait behind a principal's own writes, and moves with the storage.
+  private var laneLimit: WaitLimit
   /// Judges the wait for other principals, of which there may be more than the storage can serve.
   private var roundLimit: WaitLimit
   private var gaps: SequenceGaps = .init()
   /// No write has a deadline before this time.
   private var deadline: UInt64 = .max
   private var epoch: Epoch
-  private var cleanupAt: UInt64 = 0
 
   /// An empty queue before that owner.
   package init(for owner: SessionOwner) {
     self.owner = owner
     epoch = owner.epoch
-    roundLimit = WaitLimit(.owner, waitMaxNs: owner.limits.writeWaitMaxNs)
+    laneLimit = WaitLimit(.owner, owner.overload)
+    roundLimit = WaitLimit(.owner, owner.overload)
   }
 
   /// Whether a new write may be submitted at once, whatever its session.
@@ -81,13 +83,12 @@ package final class FairQueue {
   package func add(_ write: consuming Write, of principal: Principal, now: UInt64) {
     let principal: Principal = owner.store.has(.sharesUnequal) ? .anyone : principal
     let known: Lane? = lanes[principal]
-    let lane: Lane = known ?? Lane(waitMaxNs: owner.limits.writeWaitMaxNs)
+    let lane: Lane = known ?? Lane(of: principal, now: now)
     guard cost + lane.cost + write.cost <= Self.costMax else {
       return write.resume(owner.shed.refuse(at: .storage, waiting: count))
     }
-    if known == nil { lanes[principal] = lane }
-    if lane.writes.isEmpty {
-      lane.credit = Self.quantum
+    if known == nil {
+      lanes[principal] = lane
       turns.append(lane)
     }
     write.term = owner.term(of: write.id)
@@ -102,6 +103,7 @@ package final class FairQueue {
 
   /// Resumes writes as long as the owner has room. Call it after the owner's answers.
   package func release(now: UInt64) {
+    laneLimit.noteProgress(now: owner.storedAt)
     // An answer may bring the next write at once.
     var left: Int = count
     while left > 0, owner.hasRoom, let lane: Lane = turns.first {
@@ -127,26 +129,24 @@ package final class FairQueue {
 
   private func refusal(of write: Write, in lane: Lane, now: UInt64) -> SessionOutcome? {
     if let refusal: SessionOutcome = lapse(of: write, now: now) { return refusal }
-    lane.limit.noteProgress(now: now)
     roundLimit.noteProgress(now: now)
     if gaps.precede(write.sequence, of: write.id) { return SessionOutcome(.behind) }
-    let hasRefused: Bool = lane.limit.hasRefused(now: now) || roundLimit.hasRefused(now: now)
-    if hasRefused || write.age.isOfOverload { owner.window.noteOverload(now: now) }
-    // The entry that it joins has to wait for those in flight.
-    let neededNs: UInt64 = 2 * owner.window.flight.usualNs
-    // The slower flight may have been a pause, so it costs at most a fifth of the time limit.
-    let limitNs: UInt64 = write.deadline.saturatingMinus(write.age.askedAt)
-    let hasTime: Bool = write.deadline >= now + min(2 * owner.window.flight.slowNs, limitNs / 5)
-    let inRound = RequestAge(askedAt: write.enteredAt)
-    if lane.limit.admits(write.age, deadline: write.deadline, neededNs: neededNs, now: now),
-      hasTime,
-      !write.isFirst
-        || roundLimit.admits(inRound, deadline: write.deadline, neededNs: neededNs, now: now)
-    {
-      return nil
-    }
+    if admits(write, in: lane, now: now) { return nil }
     gaps.insert(write.sequence, of: write.id)
     return owner.shed.refuse(at: .storage, waiting: count)
+  }
+
+  private func admits(_ write: Write, in lane: Lane, now: UInt64) -> Bool {
+    // The entry that the write joins has to wait for those in flight.
+    let neededNs: UInt64 = 2 * owner.window.flightNs
+    if write.isFirst {
+      let inRound = RequestAge(askedAt: write.enteredAt)
+      return roundLimit.admits(
+        inRound, of: .crowd, deadline: write.deadline, neededNs: neededNs, now: now)
+    }
+    return laneLimit.admits(
+      write.age, of: .writes(lane.principal), countedFrom: lane.beganAt, deadline: write.deadline,
+      neededNs: neededNs, now: now)
   }
 
   /// The answer for a write that has no reason to wait any more.
@@ -161,6 +161,7 @@ package final class FairQueue {
 
   private func forget(_ write: Write, in lane: Lane) {
     lane.cost -= write.cost
+    if lane.cost == 0 { lanes[lane.principal] = nil }
     cost -= write.cost
     count -= 1
     assert(lane.cost >= 0 && cost >= count)
@@ -168,15 +169,6 @@ package final class FairQueue {
 
   /// Returns the writes whose time is over, or whose slots have moved.
   package func tick(now: UInt64) {
-    let isIdle: Bool = count == 0 && owner.awaitedBytes == 0
-    if !lanes.isEmpty, isIdle || now >= cleanupAt {
-      if isIdle {
-        roundLimit.noteIdle(now: now)
-        for lane in lanes.values { lane.limit.noteIdle(now: now) }
-      }
-      cleanupAt = now + Self.cleanupPeriodNs
-      lanes = lanes.filter { !$1.writes.isEmpty || $1.limit.hasRefused(now: now) }
-    }
     guard exchange(&epoch, with: owner.epoch) != epoch || now >= deadline else { return }
     remove { lapse(of: $0, now: now) }
   }

@@ -5,7 +5,7 @@ internal import AloftAtomics
 package struct RequestAge {
   /// By this machine's clock.
   package let askedAt: UInt64
-  /// An earlier queue on its way is overloaded, so it mustn't wait long in later ones.
+  /// Its source is overloaded in an earlier process on its way, so it mustn't wait long here.
   package var isOfOverload: Bool = false
 
   /// Of a request that was made at that time.
@@ -17,10 +17,13 @@ package struct RequestAge {
     isOfOverload = word & 1 != 0
   }
 
+  /// The whole time that the caller has given a request with that deadline.
+  func limitNs(until deadline: UInt64) -> UInt64 { deadline.saturatingMinus(askedAt) }
+
   /// The milliseconds, above one bit for the overload. 0 if it has hardly waited.
   package func word(now: UInt64) -> UInt32 {
     let waitedNs: UInt64 = now.saturatingMinus(askedAt)
-    guard isOfOverload || waitedNs >= Backlog.quickNs else { return 0 }
+    guard isOfOverload || waitedNs >= Overload.quickNs else { return 0 }
     return UInt32(clamping: waitedNs / 1_000_000 * 2) & ~1 | (isOfOverload ? 1 : 0)
   }
 }

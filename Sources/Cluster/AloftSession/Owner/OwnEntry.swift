@@ -28,7 +28,6 @@ package struct OwnEntry {
   package var operations: [PendingOperation]
   /// No operation has a deadline before this time.
   var deadline: UInt64
-  var ticket: Backlog.Ticket
   /// When it last went to the log or the journal. From the first time on it must not change.
   var sentAt: UInt64?
   var load: EntryWindow.Load = .init()

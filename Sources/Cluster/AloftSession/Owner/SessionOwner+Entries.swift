@@ -18,12 +18,10 @@ extension SessionOwner {
     lastSequence += 1
     building.set(UInt32(buildingOperations.count), at: SessionEntryHeader.operationsOffset)
     building.set(lastSequence, at: SessionEntryHeader.sequenceOffset)
-    let askedAt: UInt64 = now.saturatingMinus(queuedNs)
-    let ticket: Backlog.Ticket = backlog.enter(cost: building.count, now: askedAt)
     entries.append(
       OwnEntry(
         sequence: lastSequence, bytes: building.take(), operations: buildingOperations,
-        deadline: buildingDeadline, ticket: ticket))
+        deadline: buildingDeadline))
     buildingDeadline = .max
     let count = buildingOperations.count
     buildingOperations = []
@@ -92,7 +90,7 @@ extension SessionOwner {
   /// that are pipelined behind them go back to their writers now, which send them again.
   func dropOverdue() {
     guard pendingOperations > 0, !store.has(.queuesUnbounded) else { return }
-    let doneAt: UInt64 = backlog.isCongested ? now + window.flight.usualNs : now
+    let doneAt: UInt64 = storageWaitNs > 0 ? now + window.flightNs : now
     let isOverdue: (OwnEntry) -> Bool = { $0.sentAt == nil && $0.deadline < doneAt }
     guard buildingDeadline < doneAt || entries.contains(where: isOverdue) else { return }
     closeEntry()
@@ -119,11 +117,7 @@ extension SessionOwner {
     var refused: [(PendingOperation, SessionID, SessionOutcome)] = []
     for var entry in waiting {
       refused += entry.removeOperations(refusal)
-      guard !entry.operations.isEmpty else {
-        backlog.drop(entry.ticket)
-        continue
-      }
-      backlog.reduce(&entry.ticket, to: entry.bytes.count)
+      if entry.operations.isEmpty { continue }
       lastSequence += 1
       entry.renumber(lastSequence)
       entries.append(entry)
@@ -220,13 +214,11 @@ extension SessionOwner {
     let entry: OwnEntry = entries.removeFirst()
     nextToSend = max(0, nextToSend - 1)
     if isStored {
-      backlog.serve(entry.ticket, now: now)
+      storedAt = now
       let flightNs: UInt64 = now.saturatingMinus(entry.sentAt ?? now)
       window.note(
-        flightNs: flightNs, under: entry.load, queuedNs: queuedNs, clusterNowMs: clusterNowMs,
-        now: now)
-    } else {
-      backlog.drop(entry.ticket)
+        flightNs: flightNs, under: entry.load, queuedNs: queuedNs,
+        isRefusing: overload.isActive(now: now), clusterNowMs: clusterNowMs, now: now)
     }
     return entry
   }

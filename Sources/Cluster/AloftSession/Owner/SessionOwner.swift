@@ -76,8 +76,8 @@ package final class SessionOwner {
   /// The index of the next entry that `takeEntry` returns, and so the number of those in flight.
   @safe @exclusivity(unchecked) package internal(set) var nextToSend = 0
   @safe @exclusivity(unchecked) var window: EntryWindow
-  /// Of the entries, in bytes.
-  @safe @exclusivity(unchecked) package internal(set) var backlog = Backlog()
+  /// Shared by all queues of this node.
+  package let overload: Overload
   /// By all parts of this node.
   @safe @exclusivity(unchecked) package var shed = ShedRequests()
   @safe @exclusivity(unchecked) var lastSequence: UInt64 = 0
@@ -90,6 +90,8 @@ package final class SessionOwner {
   /// Of the pending bytes, those that callers wait for, and those of the last such write.
   @safe @exclusivity(unchecked) var awaitedBytes: Int = 0
   @safe @exclusivity(unchecked) var lastBytes: Int = 0
+  /// When the storage last finished an entry.
+  @safe @exclusivity(unchecked) var storedAt: UInt64 = 0
   /// How long the last write has waited in the ``FairQueue``; 0 while that is empty.
   @safe @exclusivity(unchecked) package internal(set) var queuedNs: UInt64 = 0
 
@@ -127,6 +129,7 @@ package final class SessionOwner {
     self.wallOffsetMs = wallOffsetMs
     self.lease = lease
     window = EntryWindow(limits, for: store)
+    overload = Overload(waitMaxNs: limits.writeWaitMaxNs)
   }
 
   /// Whether its entries have room for another write like the last. Others wait in a
@@ -135,6 +138,12 @@ package final class SessionOwner {
   package var hasRoom: Bool {
     awaitedBytes &+ lastBytes <= window.roomBytes || awaitedBytes == 0
       || store.has(.queuesUnbounded)
+  }
+
+  /// How long a write takes until it is stored, while entries are in flight; 0 if that is quick.
+  package var storageWaitNs: UInt64 {
+    let waitNs: UInt64 = queuedNs + window.flightNs
+    return entries.isEmpty || waitNs < Overload.quickNs ? 0 : waitNs
   }
 
   /// Call it until it returns nil, after every other call.

@@ -158,7 +158,7 @@ extension Partition {
         slots: slots.count, spanBytes: max(8 * journalBytesMin, owner.store.totalBytes))
       pass = Pass(slots: owner.slots.loaded, position: stream.position, rest: slots)
     }
-    if owner.backlog.isSlow { pacer.noteCongestion(now: now) }
+    if owner.storageWaitNs > 0 { pacer.noteCongestion(now: now) }
     guard let left: Int = pass?.rest.count,
       let bytes: Int = pacer.beginStep(
         bytesMax: Self.stepBytes, slotsLeft: left, journalBytes: journalBytes, now: now),

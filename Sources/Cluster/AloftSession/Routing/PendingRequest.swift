@@ -43,8 +43,8 @@ package final class PendingRequest {
   @safe @exclusivity(unchecked) var wasHeld: Bool = false
   /// Set for a write.
   @safe @exclusivity(unchecked) package var age: RequestAge = .init(askedAt: .max)
-  /// Its place in the router's backlog of an owner.
-  @safe @exclusivity(unchecked) var admission: (ticket: Backlog.Ticket, owner: NodeID)?
+  /// When the router first forwarded the write, and to which owner.
+  @safe @exclusivity(unchecked) var forwarding: (at: UInt64, owner: NodeID)?
   /// Its bytes, while it waits for room on the link to the owner.
   var bytesHeld: Int = 0
   /// The time from which on another node may have done it.
@@ -82,6 +82,11 @@ package final class PendingRequest {
     var attempt: WriteSequence = sequence
     if lastOutcome.code == .uncertain { attempt.repeatedSince = since ?? 0 }
     return attempt
+  }
+
+  /// The source whose overload shortens the request's wait.
+  package var source: Overload.Source {
+    if case .write = body { .writes(share ?? principal) } else { .reads(principal) }
   }
 
   /// Whether it was last sent behind an unanswered write.

@@ -21,6 +21,15 @@ package struct RequestRouter: ~Copyable {
     case advance(WriteQueue)
   }
 
+  /// The writes that this node has forwarded to one owner.
+  private struct Forwarded {
+    /// The number of those without an answer.
+    var count: Int = 0
+    var wasLastSlow: Bool = false
+    /// Judges the wait for room on the link.
+    var limit: WaitLimit
+  }
+
   /// Whether members are about to get the votes that replicated sessions need.
   package var expectsVoters: Bool = false
   /// How often a request has had to wait.
@@ -32,9 +41,8 @@ package struct RequestRouter: ~Copyable {
 
   private let heldBytesMax: Int
   private let forgetsAttempts: Bool
-  /// By the owner's ID: the writes that are forwarded, and the limit of their wait for a link.
-  private var backlogs: [Backlog] = Array(repeating: Backlog(), count: 256)
-  private var linkLimits: [WaitLimit]
+  /// By the owner's ID.
+  private var forwarded: [Forwarded]
   private var waiting: WaitingRequests = .init()
   private var ordered: OrderedWrites
   private var queuedBytes: Int = 0
@@ -49,8 +57,8 @@ package struct RequestRouter: ~Copyable {
   package init(for owner: SessionOwner, writer: UInt64) {
     heldBytesMax = owner.limits.queuedBytesMax
     forgetsAttempts = owner.store.has(.repetitionUnmarked)
-    let limit = WaitLimit(.node, waitMaxNs: owner.limits.writeWaitMaxNs)
-    linkLimits = Array(repeating: limit, count: 256)
+    let limit = WaitLimit(.node, owner.overload)
+    forwarded = Array(repeating: Forwarded(limit: limit), count: 256)
     ordered = OrderedWrites(writer: writer, limit: limit)
   }
 
@@ -64,7 +72,9 @@ package struct RequestRouter: ~Copyable {
   package func isWriting(_ id: SessionID) -> Bool { ordered.contains(id) }
 
   /// Whether the writes that this node has sent to that owner have to wait.
-  package func isSlow(_ owner: NodeID) -> Bool { backlogs[Int(owner.rawValue)].isSlow }
+  package func isSlow(_ owner: NodeID) -> Bool {
+    forwarded[Int(owner.rawValue)].count > 0 && forwarded[Int(owner.rawValue)].wasLastSlow
+  }
 
   // MARK: Events of one request
 
@@ -79,9 +89,12 @@ package struct RequestRouter: ~Copyable {
     request.server = server
     guard let server else { return hold(request, SessionOutcome(.notAccepting)) }
     if server == owner.identity.id { return .serve(request) }
-    if case .write(let write) = request.body, request.admission == nil, request.waits == 0 {
-      let cost: Int = write.byteCount + Backlog.overheadBytes
-      request.admission = (backlogs[Int(server.rawValue)].enter(cost: cost, now: now), server)
+    if case .write = request.body {
+      owner.overload.mark(&request.age, of: request.source, deadline: request.deadline, now: now)
+      if request.forwarding == nil, request.waits == 0 {
+        request.forwarding = (now, server)
+        forwarded[Int(server.rawValue)].count += 1
+      }
     }
     return .forward(request, to: server)
   }
@@ -108,6 +121,7 @@ package struct RequestRouter: ~Copyable {
     case .weaker where expectsVoters: return hold(request, outcome)
     default:
       if request.waits > 0, let server: NodeID = request.server { waiting.noteRecovery(of: server) }
+      if outcome.code == .busy, case .queueFull? = outcome.reason { noteRefusal(of: request) }
       return finish(request, outcome)
     }
   }
@@ -137,7 +151,7 @@ package struct RequestRouter: ~Copyable {
     let outcome: SessionOutcome = isDoubtful ? SessionOutcome(.uncertain) : outcome
     if request.isQueued { return returnToQueue(request, outcome) }
     if request.sequence.number != 0 { ordered.remove(single: request) }
-    if request.admission != nil { release(request, outcome) }
+    if request.forwarding != nil { release(request, outcome) }
     return .answer(request, outcome)
   }
 
@@ -211,20 +225,28 @@ package struct RequestRouter: ~Copyable {
 
   // MARK: Forwarded writes
 
-  private mutating func mayAwaitLink(_ request: PendingRequest) -> Bool {
+  private func mayAwaitLink(_ request: PendingRequest) -> Bool {
     guard let server: NodeID = request.server else { return true }
-    return linkLimits[Int(server.rawValue)].admits(
-      request.age, deadline: request.deadline, now: now)
+    return forwarded[Int(server.rawValue)].limit.admits(
+      request.age, of: request.source, deadline: request.deadline, now: now)
+  }
+
+  /// Makes an owner's overload that of this node, so that no other owner keeps a long queue.
+  @inline(never)
+  private func noteRefusal(of request: PendingRequest) {
+    guard let server: NodeID = request.server else { return }
+    forwarded[Int(server.rawValue)].limit.noteRefusal(
+      request.age, of: request.source, deadline: request.deadline, now: now)
   }
 
   @inline(never)
   private mutating func release(_ write: PendingRequest, _ outcome: SessionOutcome) {
-    guard let (ticket, owner) = write.admission.take() else { return }
+    guard let (sentAt, owner) = write.forwarding.take() else { return }
     let index = Int(owner.rawValue)
-    defer { if backlogs[index].count == 0 { linkLimits[index].noteIdle(now: now) } }
-    guard !outcome.code.isInconclusive else { return backlogs[index].drop(ticket) }
-    backlogs[index].serve(ticket, now: now)
-    linkLimits[index].noteProgress(now: now)
+    forwarded[index].count -= 1
+    guard !outcome.code.isInconclusive else { return }
+    forwarded[index].wasLastSlow = now.saturatingMinus(sentAt) >= Overload.quickNs
+    forwarded[index].limit.noteProgress(now: now)
   }
 
   // MARK: Queues of writes
@@ -235,7 +257,7 @@ package struct RequestRouter: ~Copyable {
   ) -> Action? {
     guard case .write(let request) = write.body else { preconditionFailure("a queued query") }
     if hasStopped { return .answer(write, SessionOutcome(.notAccepting)) }
-    let bytes: Int = request.byteCount + Backlog.overheadBytes
+    let bytes: Int = request.byteCount + Overload.overheadBytes
     guard queuedBytes + bytes <= 2 * heldBytesMax else {
       return .answer(write, owner.shed.refuse(at: .session, waiting: queue.count))
     }

@@ -75,9 +75,6 @@ final class WriteQueue {
     isReturning = inFlight > 0
     guard let outcome else { return interrupt() }
     flightNs = now.saturatingMinus(items[index].sentAt ?? now)
-    if case .queueFull? = outcome.reason {
-      limit.noteRefusal(request.age, deadline: request.deadline, now: now)
-    }
     limit.noteProgress(now: now)
     // The session would refuse those behind it, after they have been through the log.
     if outcome.code == .busy { interrupt() }
@@ -115,7 +112,7 @@ final class WriteQueue {
     }
     // A window that is refilled piece by piece stays split over several syncs, and each piece waits
     // for the others. So where a window takes long, it is sent whole.
-    if isReturning, count > window, flightNs >= Backlog.quickNs { return nil }
+    if isReturning, count > window, flightNs >= Overload.quickNs { return nil }
     while sent < min(count, window) {
       if sent == items.count, let next: Item = waiting.popFirst() {
         guard !next.isAnswered, admits(next.request, now: now) else {
@@ -141,7 +138,6 @@ final class WriteQueue {
       if items[index].outcome != nil { continue }
       outcomesKept = sent - 1
       request.sequence.unanswered = UInt8(outcomesKept)
-      limit.mark(&request.age, deadline: request.deadline, now: now)
       (items[index].isInFlight, items[index].sentAt) = (true, now)
       inFlight += 1
       return .send(request)
@@ -152,7 +148,7 @@ final class WriteQueue {
   /// One that may have been done needs its answer, however long it has waited.
   private func admits(_ write: PendingRequest, now: UInt64) -> Bool {
     write.lastOutcome.code == .uncertain
-      || limit.admits(write.age, deadline: write.deadline, now: now)
+      || limit.admits(write.age, of: write.source, deadline: write.deadline, now: now)
   }
 
   /// Gives up the waiting writes whose time is over, and returns their answers.

@@ -242,7 +242,7 @@ package final class Upkeep {
   }
 
   private func ageWriters(at owner: SessionOwner) {
-    guard !owner.isDiskLow, !owner.backlog.isCongested, Self.keyCutoff(at: owner) != 0 else {
+    guard !owner.isDiskLow, owner.storageWaitNs == 0, Self.keyCutoff(at: owner) != 0 else {
       return
     }
     var found: [(number: UInt32, index: UInt64)] = writers.advance(at: owner)
