@@ -97,6 +97,8 @@ final class BlockedCallStories {
     }
     // Four calls are under way at any time, so that a's stream always has answers that wait.
     let asked: Guarded<Int> = Guarded(0)
+    // The loop must not keep the suite, whose deinitializer waits for that loop.
+    let ends: Guarded<[UInt8: String]> = ends
     func ask(_ node: Node) {
       guard ends.now[1] == nil, asked.now < 200 else { return }
       asked.with { $0 += 1 }

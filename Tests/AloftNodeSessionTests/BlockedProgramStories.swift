@@ -34,6 +34,28 @@ import Testing
     func hash() { usleep(500_000) }
   }
 
+  /// Blocks in its first `changed`, and keeps the first bytes of the states that it gets.
+  private struct SlowHandler: SessionHandler {
+    let gate: Gate
+    let seen: Guarded<[UInt8]> = .init([])
+
+    func started(_ session: Session, _ contents: Session.Contents, isNew: Bool) {}
+
+    func changed(_ session: Session, _ contents: Session.Contents) {
+      gate.wait()
+      seen.with { $0.append(contents.state[0]) }
+    }
+  }
+
+  /// Reports its release.
+  private final class Capture {
+    private let onRelease: @Sendable () -> Void
+
+    init(onRelease: @escaping @Sendable () -> Void) { self.onRelease = onRelease }
+
+    deinit { onRelease() }
+  }
+
   private func withEstablishedNodes(_ body: ([TestNode]) async throws -> Void) async throws {
     try await withCluster(["a", "b", "c"], eventLoops: 2) { nodes, _ in
       for node in nodes {
@@ -122,8 +144,66 @@ import Testing
         await slots(of: "b", at: nodes[0]) ?? 0 > 5_000
       }
       for node in nodes {
-        try await NodeSupport.eventually("all are ready") { await node.node.status()?.isReady == true }
+        try await NodeSupport.eventually("all are ready") {
+          await node.node.status()?.isReady == true
+        }
       }
+    }
+  }
+
+  @Test("For a handler that is behind, changes are merged, and creations are refused at last")
+  func slowHandler() async throws {
+    try await withCluster(["a"]) { nodes, _ in
+      let (sessions, handler): (Sessions, SlowHandler) = (
+        nodes[0].node.sessions, .init(gate: Gate())
+      )
+      defer { handler.gate.open() }
+      await sessions.serve(handler)
+      let local = SessionOptions(durability: .local)
+      let session: Session = try await sessions.create(options: local)
+      let state: [UInt8] = Array(repeating: 1, count: 60_000)
+      for _ in 0..<2_000 { try await session.put(state) }
+      try await session.put([2])
+      let failure = await #expect(throws: SessionFailure.self) {
+        for _ in 0..<2_000 { try await sessions.create(state: state, options: local).close() }
+      }
+      #expect(failure?.code == .busy)
+      handler.gate.open()
+      try await NodeSupport.eventually("it has the last state") { handler.seen.now.last == 2 }
+      #expect(handler.seen.now.count < 100)
+      try await NodeSupport.eventually("writes succeed") { (try? await session.put([3])) != nil }
+    }
+  }
+
+  @Test("What a callback has captured is released on the callback's loop")
+  func captures() async throws {
+    try await withCluster(["a"]) { nodes, _ in
+      let (node, releases): (Node, Guarded<[Bool]>) = (nodes[0].node, .init([]))
+      let id: SessionID = try await node.sessions.create(options: .init(durability: .local)).id
+      for count in 1...300 {
+        try await node.eventLoop.run {
+          let capture = Capture { releases.with { $0.append(node.eventLoop.isCurrent) } }
+          node.sessions.read(id) { _, _, _ in withExtendedLifetime(capture) {} }
+        }
+        try await NodeSupport.eventually("it is released") { releases.now.count == count }
+      }
+      #expect(!releases.now.contains(false))
+    }
+  }
+
+  @Test("Of two nodes, the one whose program hangs gives up its slots, and delays no shutdown")
+  func twoNodes() async throws {
+    try await withCluster(["a", "b"]) { nodes, _ in
+      let gate = Gate()
+      defer { gate.open() }
+      try await NodeSupport.eventually("b has slots") {
+        await slots(of: "b", at: nodes[0]) ?? 0 > 0
+      }
+      try await gate.block([nodes[1].node.eventLoop])
+      try await nodes[0].node.send(nodes[1].number, "unread")
+      try await NodeSupport.eventually("b has none") { await slots(of: "b", at: nodes[0]) == 0 }
+      // The test's time limit is shorter.
+      await nodes[0].runtime.shutdown(within: .seconds(3_600))
     }
   }
 

@@ -16,7 +16,7 @@ struct EntityFailureStories {
     let all: Mutex<[String]> = .init([])
 
     func attach(to host: SimHost, in scene: EntityScene) {
-      guard let loop: EventLoop = host.node?.loop, loop.uncaught == nil else { return }
+      guard let loop: EventLoop = host.node?.endpoint.loop, loop.uncaught == nil else { return }
       nonisolated(unsafe) unowned let world: SimWorld = scene.sim.world
       loop.uncaught = UncaughtErrors(
         clockNs: { world.now }, output: { [self] line in all.withLock { $0.append(line) } })
@@ -63,7 +63,7 @@ struct EntityFailureStories {
       lines.attach(to: host, in: scene)
       guard exchange(&isDoomed, with: false) else { return false }
       // A simulated process still ends its work, while a real one says nothing more.
-      host.node?.loop.uncaught = nil
+      host.node?.endpoint.loop.uncaught = nil
       host.kill("by a handler")
       host.start(afterMs: 200...200)
       return false

@@ -1,4 +1,5 @@
 import Aloft
+import AloftCluster
 import AloftNode
 import AloftOperations
 import Foundation
@@ -258,8 +259,8 @@ struct ServerStories {
     }
   }
 
-  @Test("With a node, they see its home loop hang, and each other loop", arguments: [0, 2])
-  func hungLoopOfNode(index: Int) async throws {
+  @Test("With a node, they see its home loop hang, and each other loop", arguments: [nil, 0])
+  func hungLoopOfNode(index: Int?) async throws {
     let data: URL = FileManager.default.temporaryDirectory
       .appendingPathComponent("aloft-operations-\(UUID().uuidString)")
     defer { try? FileManager.default.removeItem(at: data) }
@@ -276,9 +277,14 @@ struct ServerStories {
         }
         while try await !get("/ready").hasPrefix("HTTP/1.1 200") {}
         let gate = DispatchSemaphore(value: 0)
-        try looked.eventLoops[index].execute { _ = gate.wait(timeout: .now() + 100) }
+        let hang: @Sendable () -> Void = { _ = gate.wait(timeout: .now() + 100) }
+        if let index {
+          try looked.eventLoops[index].execute(hang)
+        } else {
+          node.relay.loops.send(hang)
+        }
         async let (health, ready) = (get("/health"), get("/ready"))
-        let culprit: String = index == 0 ? "the node's event loop" : "event loop \(index)"
+        let culprit: String = index.map { "event loop \($0)" } ?? "the node's thread"
         for response in try await [health, ready] {
           #expect(response.hasPrefix("HTTP/1.1 503") && response.contains("\(culprit) hasn't"))
         }

@@ -47,6 +47,7 @@ final class EntityHandle: OpaqueObject, EntityBehavior, @unchecked Sendable {
   private func run(_ step: EntityStep) -> Int32 {
     var status: Int32?
     switch step {
+    case .call where worker.isFenced, .alarm where worker.isFenced: status = Int32(ALOFT_ENODE)
     case .call(let message):
       status = unsafe message.withUnsafeBytes {
         unsafe app.functions.on_call(pointer, $0.baseAddress, $0.count, app.context)

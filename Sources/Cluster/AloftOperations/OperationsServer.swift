@@ -198,7 +198,7 @@ public final class OperationsServer: Sendable {
     return nil
   }
 
-  private static let stuck = "the node's event loop hasn't answered for \(answerMax)"
+  private static let stuck = "the node's thread hasn't answered for \(answerMax)"
 
   /// Nil when its loop doesn't answer; an inner nil when the node has ended.
   private static func status(of node: Node) async -> Node.Status?? {

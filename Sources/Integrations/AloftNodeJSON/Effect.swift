@@ -1,5 +1,6 @@
 internal import AloftAtomics
 public import AloftCluster
+internal import AloftEngine
 internal import AloftJSON
 internal import AloftNode
 

@@ -110,10 +110,10 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
     return loop.position
   }
 
-  /// An index for a listener of a node's own.
   /// The loop of the thread for its nodes. Must be called on one of its own loops.
   package func nodeLoop() throws(AloftError) -> EventLoop { try nodeThread.loop() }
 
+  /// An index for a listener of a node's own.
   package func claimListener() throws(AloftError) -> Int { try listeners.claim() }
 
   package func freeListener(_ index: Int) { listeners.free(index) }

@@ -72,7 +72,11 @@ final class Farewell {
 
   var hasBegun: Bool { beganMs != nil }
 
-  func isDead(_ peer: LinkPeer) -> Bool { dead[peer.id] == peer.incarnation }
+  func isDead(_ peer: LinkPeer) -> Bool {
+    // A node that has left is still finishing its traffic.
+    dead[peer.id] == peer.incarnation
+      || node.view.state[peer.id]?.status == .down && node.isOver(peer)
+  }
 
   // MARK: Events
 

@@ -131,7 +131,12 @@ package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @uncheck
 
   package func perform(_ step: EntityStep) {
     switch step {
-    case .stop: worker.finish(.success([]))
+    case .stop:
+      // Releasing the value may run code of the program.
+      loop.executeSurely { [self] in
+        current = nil
+        finish(nil)
+      }
     case .call, .alarm:
       worker.finish(.failure(EntityError(.thrown, "it has an alarm, which a typed entity lacks")))
     case .batch(let input):
@@ -141,12 +146,15 @@ package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @uncheck
     }
   }
 
-  private func finish(_ result: Result<BatchOutput, any Error>) {
+  /// Nil ends a step that isn't a batch.
+  private func finish(_ result: Result<BatchOutput, any Error>?) {
+    let result: Result<BatchOutput, EntityError>? = result?.mapError { .init(.thrown, "\($0)") }
     worker.home.executeSurely { [worker] in
       worker.noteStepBegun()
       switch result {
       case .success(let output): worker.finish(output)
-      case .failure(let error): worker.finish(.failure(EntityError(.thrown, "\(error)")))
+      case .failure(let error): worker.finish(.failure(error))
+      case nil: worker.finish(.success([]))
       }
     }
   }

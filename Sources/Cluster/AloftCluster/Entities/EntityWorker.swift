@@ -148,6 +148,8 @@ package final class EntityWorker: @unchecked Sendable {
 
   package var state: [UInt8] { draft.withLock { $0.state } }
   package var hasAlarm: Bool { draft.withLock { $0.hasAlarm } }
+  /// Another worker may serve the entity, so a step that was waiting for its loop must not begin.
+  package var isFenced: Bool { draft.withLock { $0.isFenced } }
   package var isResuming: Bool { draft.withLock { $0.isResuming } }
   /// Nil unless the step handles a message.
   package var message: MessageRun? { draft.withLock { $0.message } }

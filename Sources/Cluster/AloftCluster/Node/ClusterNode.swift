@@ -108,15 +108,13 @@ package final class ClusterNode: @unchecked Sendable {
     let loop: EventLoop = endpoint.loops.home
     self.endpoint = endpoint
     programWatch = ProgramWatch(endpoint.loops.all)
-    var options = options
+    var options: NodeOptions = options.reporting(by: endpoint.loops)
     // No disk is as large as that, and sums with it don't overflow.
     options.diskReserve = min(options.diskReserve, 1 << 60)
     self.options = options
     certificateExpiry = options.tls.flatMap { CertificateExpiry($0.inner) }
     self.loop = loop
-    linkMonitor = LinkMonitor(
-      onNews: options.onLinkNews.map { write in { news in endpoint.loops.toProgram { write(news) } }
-      })
+    linkMonitor = LinkMonitor(onNews: options.onLinkNews)
     storeLanes = try StoreLanes(options, on: loop)
     store = storeLanes == nil ? try NodeStore(options.data) : nil
     let former = try store?.read()

@@ -32,6 +32,8 @@ package final class EventCallbacks {
 
   package let told: (Tag, UInt64, [UInt8]) -> Void
   package let ended: (Tag, SessionCode) -> Void
+  /// While it returns false, the events stay in their outboxes.
+  var hasRoom: () -> Bool = { true }
 
   package init(
     told: @escaping (Tag, UInt64, [UInt8]) -> Void, ended: @escaping (Tag, SessionCode) -> Void
@@ -50,7 +52,12 @@ enum EventTarget {
   var limit: OutboxBatch.Limit {
     if case .sink(let sink) = self { sink.limit } else { .oneMessage }
   }
-  var hasRoom: Bool { if case .sink(let sink) = self { sink.hasRoom } else { true } }
+  var hasRoom: Bool {
+    switch self {
+    case .sink(let sink): sink.hasRoom
+    case .callbacks(let callbacks, _): callbacks.hasRoom()
+    }
+  }
 
   func take(_ batch: OutboxBatch, from number: UInt64) -> UInt64 {
     switch self {

@@ -31,12 +31,13 @@ extension NodeEndpoint: LinkClient {
   }
 
   /// Hides a peer's names while its link is of an incarnation that is over, as far as the log says.
-  func updateNames(of peer: LinkPeer) {
-    let isOver: Bool? = view.state[peer.id].map { member in
-      member.isAlive
-        ? peer.incarnation < member.incarnation : peer.incarnation <= member.incarnation
-    }
-    names.setHidden(isOver == true, peer.id)
+  func updateNames(of peer: LinkPeer) { names.setHidden(isOver(peer), peer.id) }
+
+  /// Whether the log has ended the peer's incarnation. A node whose program hangs keeps its links.
+  func isOver(_ peer: LinkPeer) -> Bool {
+    guard let member: Member = view.state[peer.id] else { return false }
+    return member.isAlive
+      ? peer.incarnation < member.incarnation : peer.incarnation <= member.incarnation
   }
 
   package func linkDown(_ peer: LinkPeer, reason: LinkEnd) {

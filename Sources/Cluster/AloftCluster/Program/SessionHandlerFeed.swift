@@ -39,15 +39,19 @@ package final class SessionHandlerFeed: @unchecked Sendable {
   // @unchecked: the variables are used on the program loop only.
   package typealias Handler = (SessionID, ServedSession, SessionHandling) -> Void
 
-  /// With this many bytes on their way, further events wait. Each event counts as `eventBytes`
+  /// With this many bytes on their way, starts and changes wait. Each event counts as `eventBytes`
   /// beside its state, so at most 1,024 are on their way.
   private static var backlogMax: Int { 4 << 20 }
   private static var eventBytes: Int { 4 << 10 }
+  /// Other events can't wait, so above this much memory the node refuses writes.
+  private static var memoryMax: Int { 64 << 20 }
+  private static var eventMemory: Int { 256 }
   private static var stopsPerTurn: Int { 1_024 }
 
   private let relay: SessionRelay
   private let handler: Handler
   private let backlog: Atomic<Int> = .init(0)
+  private let memory: Atomic<Int> = .init(0)
   private let unhandledStops: Atomic<Int> = .init(0)
   private var served: ShardedDictionary<SessionID, ServedSession> = .init()
   /// The sessions whose last `stopped` is due; nil until the feed is closed.
@@ -60,6 +64,7 @@ package final class SessionHandlerFeed: @unchecked Sendable {
   // MARK: On the home loop
 
   var isFull: Bool { backlog.load(ordering: .relaxed) >= Self.backlogMax }
+  var isOverrun: Bool { memory.load(ordering: .relaxed) >= Self.memoryMax }
   var hasUnhandledStops: Bool { unhandledStops.load(ordering: .relaxed) > 0 }
 
   func add(_ event: SessionHandling, of id: SessionID) {
@@ -70,6 +75,7 @@ package final class SessionHandlerFeed: @unchecked Sendable {
     case .published, .ended: break
     }
     backlog.add(cost, ordering: .relaxed)
+    memory.add(cost - Self.eventBytes + Self.eventMemory, ordering: .relaxed)
     relay.loops.toProgram { [self, cost] in
       if stopping == nil { deliver(event, of: id) }
       noteHandled(event, cost: cost)
@@ -96,6 +102,7 @@ package final class SessionHandlerFeed: @unchecked Sendable {
   }
 
   private func noteHandled(_ event: SessionHandling, cost: Int) {
+    memory.subtract(cost - Self.eventBytes + Self.eventMemory, ordering: .relaxed)
     let (before, after): (Int, Int) = backlog.subtract(cost, ordering: .relaxed)
     var hasAdvanced: Bool = before >= Self.backlogMax / 2 && after < Self.backlogMax / 2
     if case .stopped = event, unhandledStops.subtract(1, ordering: .relaxed).newValue == 0 {

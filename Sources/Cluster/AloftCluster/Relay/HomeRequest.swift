@@ -20,17 +20,13 @@ package final class HomeRequest: LoopJob, @unchecked Sendable {
   private let relay: SessionRelay
   /// Nil if the home loop itself calls `answer`.
   private let origin: EventLoop?
-  private let request: Request
-  private let answer: Answer
+  /// The caller's loop takes it, so that the home loop never releases what it has captured.
+  @safe @exclusivity(unchecked) private var answer: Answer?
   @safe @exclusivity(unchecked) private var stage: Stage = .sent
 
-  init(
-    _ relay: SessionRelay, from origin: EventLoop?, _ request: @escaping Request,
-    _ answer: @escaping Answer
-  ) {
+  init(_ relay: SessionRelay, from origin: EventLoop?, _ answer: @escaping Answer) {
     self.relay = relay
     self.origin = origin
-    self.request = request
     self.answer = answer
   }
 
@@ -44,22 +40,29 @@ package final class HomeRequest: LoopJob, @unchecked Sendable {
   }
 
   private func abandon(_ code: SessionCode) {
-    let delivery = Promise<Void>(ended: ()) { [answer] in answer(SessionOutcome(code), nil) }
+    let delivery = Promise<Void>(ended: ()) { [answer = answer.take()] in
+      answer?(SessionOutcome(code), nil)
+    }
     origin?.executeUnrefused { delivery.complete(()) }
   }
 
+  /// On the home loop. Returns nil, with the request answered, if the node has ended.
+  func begin() -> ClusterSessions? {
+    stage = .begun
+    if let sessions: ClusterSessions = relay.sessions { return sessions }
+    finish(SessionOutcome(.notAccepting))
+    return nil
+  }
+
+  /// On the caller's loop: passes the answer on.
   package override func run() {
-    switch stage {
-    case .sent:
-      stage = .begun
-      guard let sessions = relay.sessions else { return finish(SessionOutcome(.notAccepting)) }
-      request(sessions, self)
-    case .returning(let outcome, let summary, let state):
-      stage = .answered
-      guard let summary else { return answer(outcome, nil) }
-      unsafe state.withUnsafeBytes { answer(outcome, unsafe SessionView(summary, $0)) }
-    case .begun, .answered: preconditionFailure("a call is run twice")
+    guard case .returning(let outcome, let summary, let state) = stage, let answer = answer.take()
+    else {
+      preconditionFailure("a call is answered twice")
     }
+    stage = .answered
+    guard let summary else { return answer(outcome, nil) }
+    unsafe state.withUnsafeBytes { answer(outcome, unsafe SessionView(summary, $0)) }
   }
 
   /// On the home loop, once.
@@ -67,7 +70,8 @@ package final class HomeRequest: LoopJob, @unchecked Sendable {
     guard case .begun = stage else { preconditionFailure("a call is finished twice") }
     guard let origin else {
       stage = .answered
-      return answer(outcome, view)
+      answer.take()?(outcome, view)
+      return
     }
     stage = .returning(outcome, view?.summary, state: view.map { unsafe Array($0.bytes) } ?? [])
     guard let lane = relay.loops.lane(of: origin) else {

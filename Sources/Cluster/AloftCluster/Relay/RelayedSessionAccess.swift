@@ -1,6 +1,7 @@
 package import AloftClientCore
 package import AloftEngine
 package import AloftSession
+import Synchronization
 
 /// Access by the sessions' texts and the principal's name, for one loop of the node's program.
 package final class RelayedSessionAccess: SessionAccess {
@@ -129,11 +130,18 @@ package final class RelayedSessionAccess: SessionAccess {
   /// on its way when an attachment is detached, and still arrives.
   package func relaying(_ callbacks: EventCallbacks) -> EventCallbacks {
     let (loops, loop): (NodeLoops, EventLoop) = (relay.loops, loop)
-    return EventCallbacks { tag, number, bytes in
-      loops.deliver(on: loop) { callbacks.told(tag, number, bytes) }
+    let backlog = EventBacklog()
+    let relayed = EventCallbacks { tag, number, bytes in
+      backlog.add(bytes)
+      loops.deliver(on: loop) {
+        backlog.remove(bytes)
+        callbacks.told(tag, number, bytes)
+      }
     } ended: { tag, code in
       loops.deliver(on: loop) { callbacks.ended(tag, code) }
     }
+    relayed.hasRoom = { backlog.hasRoom }
+    return relayed
   }
 
   /// Attaches with callbacks of `relaying`, which many attachments may share.
@@ -156,5 +164,21 @@ package final class RelayedSessionAccess: SessionAccess {
   package func detach(_ attachment: AnyObject) {
     guard let follower = attachment as? OutboxFollower else { return }
     relay.loops.send { [relay] in relay.sessions?.followers.unsubscribe(follower) }
+  }
+}
+
+/// Counts the events that wait for a loop of the program, which may be blocked.
+private final class EventBacklog: Sendable {
+  private static var bytesMax: Int { 16 << 20 }
+  private static var overheadBytes: Int { 128 }
+
+  private let bytes: Atomic<Int> = .init(0)
+
+  var hasRoom: Bool { bytes.load(ordering: .relaxed) < Self.bytesMax }
+
+  func add(_ event: [UInt8]) { bytes.add(event.count + Self.overheadBytes, ordering: .relaxed) }
+
+  func remove(_ event: [UInt8]) {
+    bytes.subtract(event.count + Self.overheadBytes, ordering: .relaxed)
   }
 }

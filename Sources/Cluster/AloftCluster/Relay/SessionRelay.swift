@@ -81,9 +81,12 @@ package final class SessionRelay: @unchecked Sendable {
     isForProgram: Bool = false, _ request: @escaping HomeRequest.Request,
     answer: @escaping HomeRequest.Answer
   ) {
-    let origin: EventLoop? = EventLoop.current ?? (isForProgram ? loops.program : nil)
-    let call = HomeRequest(self, from: origin, request, answer)
-    loops.send { call.run() }
+    let call = HomeRequest(self, from: origin(isForProgram: isForProgram), answer)
+    loops.send { if let sessions: ClusterSessions = call.begin() { request(sessions, call) } }
+  }
+
+  private func origin(isForProgram: Bool) -> EventLoop? {
+    EventLoop.current ?? (isForProgram ? loops.program : nil)
   }
 
   /// Passes the session to `body`, or returns false if that needs a request. It counts as use.
@@ -158,22 +161,28 @@ package final class SessionRelay: @unchecked Sendable {
     _ request: SessionRequest, milliseconds: UInt32, isForProgram: Bool = false,
     _ answer: @escaping HomeRequest.Answer
   ) {
-    let sentAt: UInt64 = machine.now()
-    let write: HomeRequest.Request = { sessions, call in
-      let deadline: UInt64 = sentAt + UInt64(milliseconds) * 1_000_000
-      let now: UInt64 = sessions.scheduler.now()
-      let age = RequestAge(askedAt: sentAt)
-      let source: Overload.Source = .writes(request.principal)
-      sessions.relay.limit.noteProgress(now: now)
-      guard sessions.relay.limit.admits(age, of: source, deadline: deadline, now: now) else {
-        let owner: SessionOwner = sessions.owner
-        let outcome: SessionOutcome = owner.shed.refuse(at: .loop, waiting: owner.pendingOperations)
-        sessions.scheduler.loop.limits.report(outcome)
-        return call.finish(outcome)
-      }
-      sessions.requests.writeInOrder(request, deadline: deadline, age: age) { call.finish($0) }
+    let call = HomeRequest(self, from: origin(isForProgram: isForProgram), answer)
+    let now: UInt64 = machine.now()
+    // The caller's thread prepares the write, so that the home loop only has to route it.
+    nonisolated(unsafe) let pending: PendingRequest = .inOrder(
+      request, deadline: now + UInt64(milliseconds) * 1_000_000, newKey: machine.randomWord
+    ) { outcome, _ in call.finish(outcome) }
+    unsafe pending.age = RequestAge(askedAt: now)
+    loops.send { [self] in
+      if let sessions: ClusterSessions = call.begin() { unsafe admit(pending, to: sessions) }
     }
-    call(isForProgram: isForProgram, write, answer: answer)
+  }
+
+  private func admit(_ write: PendingRequest, to sessions: ClusterSessions) {
+    let now: UInt64 = machine.now()
+    limit.noteProgress(now: now)
+    if limit.admits(write.age, of: write.source, deadline: write.deadline, now: now) {
+      return sessions.requests.routeInOrder(write)
+    }
+    let owner: SessionOwner = sessions.owner
+    let outcome: SessionOutcome = owner.shed.refuse(at: .loop, waiting: owner.pendingOperations)
+    loops.home.limits.report(outcome)
+    write.answer(outcome, nil)
   }
 
   /// An ID for a new session, without a wait. Only the home loop knows which node has the fewest

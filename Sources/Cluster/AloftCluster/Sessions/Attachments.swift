@@ -129,7 +129,6 @@ package final class Attachments {
   private let owner: SessionOwner
   private let requests: RequestDispatcher
   private let scheduler: SessionScheduler
-  /// Whether other loops read attached sessions, from the owner's cache.
   private(set) var table: AttachmentTable = .init()
   private(set) var lastSerial: UInt64 = 0
   private var owed: OwedAttachments = .init()

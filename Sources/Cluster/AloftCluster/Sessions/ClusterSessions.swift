@@ -460,7 +460,7 @@ package final class ClusterSessions: @unchecked Sendable {
   /// Delivers the owner's answers and news. A receiver may make further requests.
   private func deliverAnswers() {
     requests.service.deliverAnswers()
-    if owner.newsCount > 0 { dispatcher?.deliverSomeNews() }
+    if owner.newsCount > 0 { dispatcher?.deliverNews() }
   }
 
   /// Reports the sessions that this node serves to `feed`, beginning with those that it serves

@@ -83,23 +83,20 @@ final class RequestDispatcher {
   /// A write that takes effect once, after all that this node has requested for the session before.
   /// Its key is the caller's own, or 0. `answer` is called once, possibly at once.
   func writeInOrder(
-    _ request: consuming SessionRequest, deadline: UInt64, age: RequestAge? = nil,
+    _ request: consuming SessionRequest, deadline: UInt64,
     _ answer: @escaping (SessionOutcome) -> Void
   ) {
-    scheduler.stir()
-    var hasSequence: Bool = true
-    // Nobody else knows its ID yet, so a key will do, which takes less memory.
-    if case .create(_, let name, _) = request.operation, name.isEmpty { hasSequence = false }
-    request.hasCallersKey = request.key != 0
-    if !hasSequence, request.key == 0 { request.key = newKey() }
-    let id: SessionID = request.id
-    let ownerTerm: UInt64 = request.ownerTerm
-    let pending = PendingRequest(id, request.principal, .write(request), deadline: deadline) {
+    let pending: PendingRequest = .inOrder(request, deadline: deadline, newKey: random) {
       outcome, _ in answer(outcome)
     }
-    pending.ownerTerm = ownerTerm
-    pending.age = age ?? RequestAge(askedAt: owner.now)
-    carryOut(router.routeInOrder(pending, hasSequence: hasSequence, at: owner))
+    pending.age = RequestAge(askedAt: owner.now)
+    routeInOrder(pending)
+  }
+
+  /// The same for a write of `PendingRequest.inOrder`.
+  func routeInOrder(_ write: PendingRequest) {
+    scheduler.stir()
+    carryOut(router.routeInOrder(write, hasSequence: write.wantsSequence, at: owner))
   }
 
   /// A query to a session with any owner. If the outcome is `done`, the session is passed, too; it

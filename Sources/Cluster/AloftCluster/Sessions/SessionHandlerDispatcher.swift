@@ -18,6 +18,8 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   /// The sessions that are still to be reported.
   private var scan: SlotScan
   private var stopping = SessionSet()
+  /// Those whose changes wait for room in the feed, so that several are reported as one.
+  private var changed = SessionSet()
   /// The stops that this turn may still report.
   private var stopsLeft: Int = stopsPerTurn
   private var isStarting = false
@@ -84,20 +86,27 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   }
 
   private func goOn() {
-    deliverSomeNews()
-    guard !isOver, !feed.isFull, owner.newsCount == 0 else { return }
+    deliverNews()
+    guard !isOver, !feed.isFull else { return }
     stopsLeft = Self.stopsPerTurn
     reportStops()
     reportEnds()
     if stopsLeft < Self.stopsPerTurn || !unchecked.isEmpty { goOnLater() }
     for _ in 0..<Self.startsPerTurn {
-      guard !feed.isFull, let id: SessionID = scan.next() else { return }
+      if feed.isFull { return }
+      let (waiting, found): (SessionID?, SessionID?) = (changed.pop(), scan.next())
+      if waiting == nil, found == nil { return }
+      if let waiting { reportChange(of: waiting) }
       // The slot may have been lost in between, or the session may have ended.
-      if !isRunning(id), id.slot.map(isReady) ?? true {
+      if let id: SessionID = found, !isRunning(id), id.slot.map(isReady) ?? true {
         look(id) { start(id, $0, $1, isNew: false) }
       }
     }
     goOnLater()
+  }
+
+  private func reportChange(of id: SessionID) {
+    if isRunning(id) { look(id) { feed.add(.changed($0, SessionHandling.Contents($1)), of: id) } }
   }
 
   private func start(_ id: SessionID, _ principal: Principal, _ view: SessionView, isNew: Bool) {
@@ -112,20 +121,18 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
 
   // MARK: Sessions
 
-  /// Passes queued events on until the feed is full. The rest wait in the owner's queue, where a
-  /// change holds no copy of its state.
-  func deliverSomeNews() {
-    while !isOver, !feed.isFull, let news: SessionNews = owner.nextNews() { handle(news) }
-  }
-
   /// The feed has room again.
-  func resume() { goOnLater() }
+  func resume() {
+    owner.isHandlerBehind = feed.isOverrun
+    goOnLater()
+  }
 
   /// Passes the queued events to the handler. They precede a slot's starts and stops.
   func deliverNews() {
     for _ in 0..<owner.newsCount where !isOver {
       if let news: SessionNews = owner.nextNews() { handle(news) }
     }
+    owner.isHandlerBehind = feed.isOverrun
   }
 
   private func handle(_ news: SessionNews) {
@@ -135,7 +142,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
         start(id, principal, unsafe SessionView(summary, $0), isNew: true)
       }
     case .changed(let id):
-      if isRunning(id) { look(id) { feed.add(.changed($0, SessionHandling.Contents($1)), of: id) } }
+      if !feed.isFull { reportChange(of: id) } else if isRunning(id) { _ = changed.insert(id) }
     case .published(let id, let number): if isRunning(id) { feed.add(.published(number), of: id) }
     case .closed(let id, let isExpired): end(id, isExpired: isExpired)
     }
@@ -156,6 +163,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   }
 
   private func end(_ id: SessionID, isExpired: Bool) {
+    _ = changed.remove(id)
     guard running.remove(id) else { return }
     feed.add(.ended(isExpired: isExpired), of: id)
   }
@@ -172,5 +180,5 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   }
 
   /// The node has ended, or the handler was replaced. The feed reports the last stops itself.
-  func end() { isOver = true }
+  func end() { (isOver, owner.isHandlerBehind) = (true, false) }
 }

@@ -111,7 +111,7 @@ struct Checkup {
   }
 
   /// One bad message may hang each node that takes its entity over. So a node whose program is
-  /// stuck gives up its slots only while most nodes are healthy, and no other one is out for that.
+  /// stuck gives up its slots only while most other nodes are healthy, and none is out for that.
   private mutating func judgePrograms(among all: [Patient]) {
     let running: [Patient] = all.filter { $0.isHeard || $0.member.isAlive }
     let hung: [Member] = running.map(\.member).filter {
@@ -122,7 +122,7 @@ struct Checkup {
         && !hung.contains(patient.member)
     }
     var out: [Member] = hung.filter { !$0.isAlive || ailing.contains($0.incarnation) }
-    if out.isEmpty, 2 * healthy > running.count { out = Array(hung.prefix(1)) }
+    if out.isEmpty, 2 * healthy > running.count - 1 { out = Array(hung.prefix(1)) }
     for member in out where ailments[member.id] == nil { ailments[member.id] = .program }
   }
 

@@ -62,6 +62,8 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
       var answer: EntityAnswer = .success([])
       do {
         switch step {
+        case .call where entity.worker.isFenced, .alarm where entity.worker.isFenced:
+          throw CancellationError()
         case .call(let message):
           if handler == nil { handler = try makeHandler(entity) }
           answer = .success(try await handler?.received(entity, message) ?? [])

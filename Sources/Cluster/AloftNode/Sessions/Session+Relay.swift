@@ -158,13 +158,11 @@ extension NodeRoute {
     _ id: SessionID, _ operation: SessionOperation, expected: UInt64?, key: UInt64,
     milliseconds: UInt32
   ) async throws -> SessionOutcome {
+    var request = SessionRequest(
+      id: id, principal: principal, key: key, expected: expected, operation: operation)
+    request.ownerTerm = ownerTerm
     let outcome: SessionOutcome = unsafe await withDirectContinuation { task in
-      node.relay.call { [principal, ownerTerm] sessions, call in
-        NodeSessionAccess(sessions, principal, ownerTerm: ownerTerm)
-          .write(id, operation, expected: expected, key: key, milliseconds: milliseconds) {
-            call.finish($0)
-          }
-      } answer: { outcome, _ in
+      node.relay.write(request, milliseconds: milliseconds) { outcome, _ in
         unsafe task.resume(returning: outcome)
       }
     }

@@ -30,7 +30,7 @@ public protocol SessionHandler: Sendable {
   /// Otherwise it is older than this handler, or another node has served it.
   func started(_ session: Session, _ contents: Session.Contents, isNew: Bool)
   /// Its state or phase has changed; these are the new contents. Several changes may be reported as
-  /// one, and a change just before the session's end only as `ended`.
+  /// one, and a change just before the session's end or its move only as `ended` or `stopped`.
   func changed(_ session: Session, _ contents: Session.Contents)
   /// An event with that number is in its outbox.
   func published(_ session: Session, number: UInt64)

@@ -92,7 +92,9 @@ package final class ReadCache: @unchecked Sendable {
     let core = ReadCacheCore(root: root)
     let index: HardwareMemory = core.index
     let mask: UInt = index.read(0)
-    for id in ids { unsafe Prefetch.line(at: index.address(ofWord: 1 &+ Int(Self.hash(id) & mask))) }
+    for id in ids {
+      unsafe Prefetch.line(at: index.address(ofWord: 1 &+ Int(Self.hash(id) & mask)))
+    }
     for id in ids {
       let entry: UInt = index.loadAcquire(1 &+ Int(Self.hash(id) & mask))
       if entry == 0 { continue }

@@ -10,7 +10,7 @@ package enum RequestQueue: String, CaseIterable, Sendable {
   case topic
   /// Other clients of the same principal.
   case principal
-  /// The node's event loop.
+  /// The node's thread, or the program's handler of sessions.
   case loop
   /// Earlier requests of a session client, which reports how many it has refused itself.
   case client

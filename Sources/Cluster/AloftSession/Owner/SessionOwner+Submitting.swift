@@ -166,6 +166,7 @@ extension SessionOwner {
       if let refusal = unsafe checkCreate(head, body, number) { return refusal }
     }
     guard head.kind.adds else { return nil }
+    if isHandlerBehind { return shed.refuse(at: .loop, waiting: pendingOperations) }
     if isDiskLow, !head.id.isLocal {
       refusedForDisk &+= 1
       return SessionOutcome(because: .diskLow)

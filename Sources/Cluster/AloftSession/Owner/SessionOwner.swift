@@ -111,6 +111,8 @@ package final class SessionOwner {
   @safe @exclusivity(unchecked) package internal(set) var refusedForMemory: UInt64 = 0
   /// Writes that need room in the log are refused meanwhile.
   @safe @exclusivity(unchecked) package var isDiskLow: Bool = false
+  /// The program's handler is so far behind that writes are refused.
+  @safe @exclusivity(unchecked) package var isHandlerBehind: Bool = false
   /// The number of writes that were refused for that reason.
   @safe @exclusivity(unchecked) package internal(set) var refusedForDisk: UInt64 = 0
   /// The number of sessions that have expired.

@@ -33,6 +33,8 @@ package final class PendingRequest {
   @safe @exclusivity(unchecked) var lastOutcome: SessionOutcome = .init(.notAccepting)
   /// The number is 0 unless it is a write in order.
   @safe @exclusivity(unchecked) var sequence: WriteSequence = .init()
+  /// It is a write in order that its sequence makes safe to repeat.
+  @safe @exclusivity(unchecked) package private(set) var wantsSequence: Bool = false
   /// It is in a ``WriteQueue``.
   @safe @exclusivity(unchecked) var isQueued: Bool = false
   /// The node of its last attempt; nil if there was none to ask.
@@ -60,6 +62,24 @@ package final class PendingRequest {
     self.body = body
     self.deadline = deadline
     self.answer = answer
+  }
+
+  /// A write that takes effect once, after its node's earlier ones for the session. Its key is the
+  /// caller's own, or 0. Any thread may make it.
+  @inline(__always)
+  package static func inOrder(
+    _ request: consuming SessionRequest, deadline: UInt64, newKey: () -> UInt64,
+    _ answer: @escaping Answer
+  ) -> PendingRequest {
+    var wantsSequence: Bool = true
+    // Nobody else knows its ID yet, so a key will do, which takes less memory.
+    if case .create(_, let name, _) = request.operation, name.isEmpty { wantsSequence = false }
+    request.hasCallersKey = request.key != 0
+    if !wantsSequence, request.key == 0 { request.key = newKey() | 1 }
+    let (id, principal, ownerTerm) = (request.id, request.principal, request.ownerTerm)
+    let write = PendingRequest(id, principal, .write(request), deadline: deadline, answer)
+    (write.ownerTerm, write.wantsSequence) = (ownerTerm, wantsSequence)
+    return write
   }
 
   /// Marks a write that may have been done elsewhere from that time on, because a client that gets

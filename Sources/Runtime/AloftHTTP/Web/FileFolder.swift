@@ -92,7 +92,9 @@ package struct FileFolder: Sendable {
     var status = stat()
     guard unsafe fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
       close(descriptor)
-      guard status.st_mode & S_IFMT == S_IFDIR, !path.isDirectory else { throw HTTPError.unknownPath }
+      guard status.st_mode & S_IFMT == S_IFDIR, !path.isDirectory else {
+        throw HTTPError.unknownPath
+      }
       return Self.redirectToDirectory(head)
     }
     return try response(to: head, with: OpenFile(owning: descriptor), named: names[names.count - 1])
@@ -148,7 +150,8 @@ package struct FileFolder: Sendable {
       close(current)
       guard next >= 0 else {
         let isAbsent: Bool = [ENOENT, ENOTDIR, ELOOP, ENAMETOOLONG, EACCES, ENXIO].contains(code)
-        throw isAbsent ? HTTPError.unknownPath : OpenFile.error(code, "can't open a file of \(root)")
+        throw isAbsent
+          ? HTTPError.unknownPath : OpenFile.error(code, "can't open a file of \(root)")
       }
       current = next
     }

@@ -64,12 +64,15 @@ package final class ShopSim: EntityHistory {
       isDown || sim.chance(15)
       ? .failure(EntityError(.thrown, "no answer")) : .success(SimAccount.bytes([order + 1]))
     let delay = UInt64(sim.world.random.in(1...(sim.chance(20) ? 600 : 40)))
-    guard let timer = attempt.loop.timers.start(afterMilliseconds: delay, { done(answer) }) else {
+    // An attempt begins and is cancelled on the home loop.
+    guard let loop = EventLoop.current,
+      let timer = loop.timers.start(afterMilliseconds: delay, { done(answer) })
+    else {
       preconditionFailure("a loop without timers")
     }
     let ignoresCancellation: Bool = sim.chance(30)
     return {
-      guard !ignoresCancellation, attempt.loop.timers.cancel(timer) else { return }
+      guard !ignoresCancellation, loop.timers.cancel(timer) else { return }
       done(.failure(EntityError(.thrown, "cancelled")))
     }
   }
