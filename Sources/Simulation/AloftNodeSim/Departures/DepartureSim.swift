@@ -120,7 +120,8 @@ package final class DepartureSim {
       node.endpoint.onEnd = { [unowned self] _ in shutDown(withinMs: 3_600_000) }
       node.endpoint.loops.send { node.departure.flush(.stop) { node.stop {} } }
     case .leave:
-      leaver.onLeft = { [unowned self] in shutDown(withinMs: 3_600_000) }
+      leaver.onLeft = {}
+      node.endpoint.onEnd = { [unowned self] _ in shutDown(withinMs: 3_600_000) }
       node.endpoint.loops.send { node.request(.leave) { _ in } }
     case .death:
       for host in sim.hosts where host !== leaver { program.send(.call, to: host, isEndless: true) }
