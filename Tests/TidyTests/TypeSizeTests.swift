@@ -9,7 +9,6 @@ struct TypeSizeTests {
   /// lowered when its type shrinks by more than `slackMax` lines.
   private static let limits: [String: Int] = [
     "AloftEngine.EventLoop": 1_200,
-    "AloftCluster.ClusterNode": 1_634,
     "AloftLinks.LinkTable": 2_751,
     "AloftMembership.ClusterCore": 1_514,
     "AloftSession.SessionOwner": 1_959,
