@@ -215,9 +215,8 @@ extension SessionOwner {
     nextToSend = max(0, nextToSend - 1)
     if isStored {
       storedAt = now
-      let flightNs: UInt64 = now.saturatingMinus(entry.sentAt ?? now)
       window.note(
-        flightNs: flightNs, under: entry.load, queuedNs: queuedNs,
+        flightNs: now.saturatingMinus(entry.sentAt ?? now), under: entry.load, queuedNs: queuedNs,
         isRefusing: overload.isActive(now: now), clusterNowMs: clusterNowMs, now: now)
     }
     return entry
