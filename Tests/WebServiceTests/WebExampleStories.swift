@@ -68,15 +68,7 @@ import Testing
     _ = try first.value("add.elements.text.value = '<i>milk</i>', add.requestSubmit()")
     for page in [first, second] { try await wait(page, until: notes, is: "<i>milk</i>") }
 
-    for key in ["", String(repeating: "k", count: 256)] {
-      _ = try first.value(
-        """
-        fetch('/api/notes?key=\(key)', {
-          method: 'POST', headers: {'content-type': 'application/json'}, body: '{"text": "no"}'
-        }).then(response => window.rejection = '\(key.count) ' + response.status), true
-        """)
-      try await wait(first, until: "window.rejection", is: "\(key.count) 400")
-    }
+    try await expectBadKeysRejected(at: first)
 
     kill(nodes[0].processIdentifier, SIGKILL)
     let third: Browser.Page = try browser.open("http://127.0.0.1:\(ports[2])/#notes")
@@ -90,5 +82,19 @@ import Testing
     try await wait(third, until: "document.readyState", is: "complete")
     _ = try third.value("login.elements.user.value = 'Zoë; <b>', login.requestSubmit()")
     try await wait(third, until: notes, is: "<i>milk</i>|eggs")
+  }
+
+  private func expectBadKeysRejected(at page: Browser.Page) async throws {
+    for key in ["", String(repeating: "k", count: 256)] {
+      _ = try page.value(
+        """
+        fetch('/api/notes?key=\(key)', {
+          method: 'POST', headers: {'content-type': 'application/json'}, body: '{"text": "no"}'
+        }).then(response => window.rejection = '\(key.count) ' + response.status), true
+        """)
+      try await eventually("the key is rejected") {
+        (try? page.value("window.rejection")) == "\(key.count) 400"
+      }
+    }
   }
 }

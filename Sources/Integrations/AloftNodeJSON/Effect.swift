@@ -1,6 +1,5 @@
 internal import AloftAtomics
 public import AloftCluster
-internal import AloftEngine
 internal import AloftJSON
 internal import AloftNode
 
@@ -172,7 +171,6 @@ extension TypedEntity {
         done(.failure(failure))
       }
     }
-    // Cancelling runs the program's cancellation handlers, which must not delay the home loop.
-    return { attempt.loop.executeSurely { task.cancel() } }
+    return { attempt.cancel(task) }
   }
 }

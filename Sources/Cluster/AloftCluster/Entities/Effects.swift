@@ -62,6 +62,9 @@ package struct EffectAttempt: Sendable {
   package let loop: EventLoop
 
   package var executor: any TaskExecutor { loop }
+
+  /// Cancelling runs the program's cancellation handlers, which must not delay the home loop.
+  package func cancel(_ task: Task<Void, Never>) { loop.executeSurely { task.cancel() } }
 }
 
 /// The message that ends an effect. Its lines are `done`, the effect and its output; or `failed`,

@@ -142,7 +142,7 @@ package final class EntityWorker: @unchecked Sendable {
   package var home: EventLoop { loops.home }
 
   /// A loop for its handler.
-  package var handlerLoop: EventLoop { loops.all.randomElement() ?? loops.program }
+  package var handlerLoop: EventLoop { loops.next() }
 
   // MARK: For the program, on any thread
 

@@ -217,14 +217,15 @@ extension ClusterNode {
       return handle(.probed(id, incarnation, .unknown))
     }
     let probe = Probe(loop, address) { [self] probe, result in
-      guard probes.removeValue(forKey: ObjectIdentifier(probe)) != nil else { return }
+      guard let place: Int = probes.firstIndex(where: { $0 === probe }) else { return }
+      probes.remove(at: place)
       handle(.probed(id, incarnation, result))
       guard result == .refused, !isStopped else { return }
       // Reason enough for an election. But firewalls and proxies refuse, too: the process may
       // still serve its slots, so its lease is waited for.
       log?.isGone(id)
     }
-    probes[ObjectIdentifier(probe)] = probe
+    probes.append(probe)
     probe.begin()
   }
 }

@@ -6,10 +6,10 @@ extension ClusterNode {
   package func probe(_ text: String, _ answer: @escaping (ProbeResult) -> Void) {
     guard !isStopped, let address = SocketAddress(text: text) else { return answer(.unknown) }
     let probe = Probe(loop, address) { [self] probe, result in
-      probes[ObjectIdentifier(probe)] = nil
+      probes.removeAll { $0 === probe }
       answer(result)
     }
-    probes[ObjectIdentifier(probe)] = probe
+    probes.append(probe)
     probe.begin()
   }
 }

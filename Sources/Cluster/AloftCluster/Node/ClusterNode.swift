@@ -79,7 +79,7 @@ package final class ClusterNode: @unchecked Sendable {
   var isJoinWithheld: Bool = false
   var linkMonitor: LinkMonitor
   var versions = MemberVersions()
-  var probes: [ObjectIdentifier: Probe] = [:]
+  var probes: [Probe] = []
   var tickTimer: TimerID?
   /// Kept by that timer.
   weak var ticksEnd: Promise<Void>?
@@ -365,9 +365,9 @@ package final class ClusterNode: @unchecked Sendable {
     isStopped = true
     if let tickTimer { loop.timers.cancel(tickTimer) }
     if let pacerTimer { loop.timers.cancel(pacerTimer) }
-    for probe in probes.values { probe.end() }
+    for probe in probes { probe.end() }
     // Their callbacks retain this node.
-    probes = [:]
+    probes = []
     seedNames?.end()
     clientListener?.stop()
     sessions.stop()

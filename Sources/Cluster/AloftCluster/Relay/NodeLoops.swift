@@ -1,5 +1,6 @@
 import AloftAtomics
 package import AloftEngine
+import Synchronization
 
 /// The loops on which a node works, and the ways between them.
 ///
@@ -15,12 +16,16 @@ package final class NodeLoops: Sendable {
   /// By the loop's position.
   private let lanes: [LoopLane]
   let programLane: LoopLane
+  private let turn: Atomic<Int> = .init(0)
 
   package init(home: EventLoop, program: EventLoop, all: [EventLoop]) {
     (self.home, self.program, self.all) = (home, program, all)
     lanes = all.map { LoopLane($0, home: home) }
     programLane = lanes[program.position]
   }
+
+  /// Returns the loops of the program in turn.
+  func next() -> EventLoop { all[turn.add(1, ordering: .relaxed).newValue % all.count] }
 
   /// Nil for the home loop, and for those of other runtimes.
   func lane(of loop: EventLoop?) -> LoopLane? {

@@ -151,11 +151,7 @@ package final class SessionOwner {
   /// Call it until it returns nil, after every other call.
   package func nextAnswer() -> SessionAnswer? { answers.next() }
 
-  package func nextNews() -> SessionNews? {
-    // A handler's own writes may keep the queue from ever becoming empty.
-    news.compact()
-    return news.next()
-  }
+  package func nextNews() -> SessionNews? { news.next() }
 
   /// The number of events that ``nextNews()`` has.
   package var newsCount: Int { news.count }

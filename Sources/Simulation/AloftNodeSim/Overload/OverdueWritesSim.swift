@@ -20,12 +20,18 @@ package struct OverdueWritesSim {
   /// The whole history.
   package func run() -> NodeSimResult { scene.run(overload) }
 
+  private func awaitJobs(of loop: EventLoop) {
+    var haveRun: Bool = false
+    scene.sim.world.perform(on: loop) { haveRun = true }
+    scene.sim.run(ms: 1_000) { haveRun }
+  }
+
   private func overload(_ writers: SimWriters) {
     let loop: EventLoop = writers.loops[0]
     let count = AnswerCount()
     for number in 1...Self.writes {
       // The loop's inbox doesn't hold all calls.
-      if number % 1_000 == 0 { scene.sim.run(ms: 10) }
+      if number % 1_000 == 0 { awaitJobs(of: loop) }
       writers.write {
         count.inARow += 1
         count.inARowMax = max(count.inARowMax, count.inARow)
