@@ -141,7 +141,9 @@ struct AnyLoopStories {
       try await eventually("the read is answered") { seen.now != nil }
       // The read and the other loop's write may come in either order.
       #expect(seen.now?.first == 1)
-      try await eventually("both are written in order") { try await session.read().state == [1, 2] }
+      try await eventually("both are written in order") {
+        try await session.read().state == [1, 2]
+      }
     }
   }
 

@@ -64,9 +64,9 @@ struct GuideProbe {
     _ = try await node.sessions.create(idleTimeout: .seconds(3_600), options: Rig.durable)
     var least = Double.infinity
     for _ in 0..<5 {
-      let (before, start) = (rig.runtime.statistics.sleeps, ContinuousClock.now)
+      let (before, start) = (node.sleeps, ContinuousClock.now)
       try await Task.sleep(for: .seconds(1))
-      let sleeps = Double(rig.runtime.statistics.sleeps - before)
+      let sleeps = Double(node.sleeps - before)
       least = min(least, sleeps / ((.now - start) / .seconds(1)))
     }
     await rig.runtime.shutdown(within: .zero)

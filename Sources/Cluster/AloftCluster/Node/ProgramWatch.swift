@@ -32,7 +32,8 @@ struct ProgramWatch {
   /// Called at each tick.
   mutating func look(now: UInt64) {
     guard now >= lookedAt + Self.intervalNs else { return }
-    let passedNs: UInt64 = min(now.saturatingMinus(exchange(&lookedAt, with: now)), 2 * Self.intervalNs)
+    let passedNs: UInt64 = min(
+      now.saturatingMinus(exchange(&lookedAt, with: now)), 2 * Self.intervalNs)
     for index in watched.indices {
       let (loop, probe): (EventLoop, Probe) = (watched[index].loop, watched[index].probe)
       let turns: UInt64 = loop.statistics.turns.load(ordering: .relaxed)

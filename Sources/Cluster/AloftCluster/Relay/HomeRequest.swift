@@ -1,4 +1,5 @@
 import AloftAtomics
+import AloftClientCore
 package import AloftEngine
 package import AloftSession
 
@@ -9,6 +10,22 @@ package final class HomeRequest: LoopJob, @unchecked Sendable {
   // @unchecked: the home loop has it until `finish`, and the caller's loop from then on.
   package typealias Request = (ClusterSessions, HomeRequest) -> Void
   package typealias Answer = (SessionOutcome, SessionView?) -> Void
+
+  /// The most frequent request, which needs no closure of its own.
+  struct Read {
+    let id: SessionID
+    let principal: Principal
+    let consistency: SessionClientCore.Consistency
+    let milliseconds: UInt32
+
+    /// Whether the home loop makes a copy for the next time.
+    var wantsCopy: Bool {
+      switch consistency {
+      case .peek, .describe, .beforeCreating: false
+      case .linearizable, .confirmed, .atLeast: !id.isLocal
+      }
+    }
+  }
 
   private enum Stage {
     case sent
@@ -23,6 +40,8 @@ package final class HomeRequest: LoopJob, @unchecked Sendable {
   /// The caller's loop takes it, so that the home loop never releases what it has captured.
   @safe @exclusivity(unchecked) private var answer: Answer?
   @safe @exclusivity(unchecked) private var stage: Stage = .sent
+  @safe @exclusivity(unchecked) private var read: Read?
+  @safe @exclusivity(unchecked) private var written: UnansweredWrites.Entry?
 
   init(_ relay: SessionRelay, from origin: EventLoop?, _ answer: @escaping Answer) {
     self.relay = relay
@@ -44,6 +63,24 @@ package final class HomeRequest: LoopJob, @unchecked Sendable {
       answer?(SessionOutcome(code), nil)
     }
     origin?.executeUnrefused { delivery.complete(()) }
+  }
+
+  func countAsWrite(of id: SessionID) { written = relay.unanswered.insert(id) }
+
+  func sendRead(_ read: Read) {
+    self.read = read
+    relay.loops.send { self.beginRead() }
+  }
+
+  private func beginRead() {
+    guard let sessions: ClusterSessions = begin(), let read else { return }
+    NodeSessionAccess(sessions, read.principal)
+      .read(read.id, read.consistency, milliseconds: read.milliseconds) { self.finishRead($0, $1) }
+  }
+
+  private func finishRead(_ outcome: SessionOutcome, _ view: SessionView?) {
+    if view != nil, let read, read.wantsCopy { relay.sessions?.owner.cache(read.id) }
+    finish(outcome, view)
   }
 
   /// On the home loop. Returns nil, with the request answered, if the node has ended.
@@ -68,6 +105,7 @@ package final class HomeRequest: LoopJob, @unchecked Sendable {
   /// On the home loop, once.
   package func finish(_ outcome: SessionOutcome, _ view: SessionView? = nil) {
     guard case .begun = stage else { preconditionFailure("a call is finished twice") }
+    if let written { relay.unanswered.remove(written) }
     guard let origin else {
       stage = .answered
       answer.take()?(outcome, view)

@@ -19,6 +19,7 @@ package final class SessionRelay: @unchecked Sendable {
   /// Nil after the node's end.
   @safe @exclusivity(unchecked) package private(set) var sessions: ClusterSessions?
   @safe @exclusivity(unchecked) private var limit: WaitLimit = .init(.node, Overload())
+  let unanswered: UnansweredWrites = .init()
   private let own: ReadCache
   private let borrowed: ReadCache
   /// Never ahead of `SessionOwner.knownIndex`.
@@ -96,8 +97,9 @@ package final class SessionRelay: @unchecked Sendable {
   ) -> Bool {
     switch consistency {
     case .linearizable: return readLatest(id, principal, body)
-    // Only the home loop knows of the writes that a creation would have to follow.
-    case .beforeCreating, .peek, .describe, .confirmed: return false
+    // A creation has to follow the program's earlier writes, such as a close.
+    case .beforeCreating: return !unanswered.mayContain(id) && readLatest(id, principal, body)
+    case .peek, .describe, .confirmed: return false
     case .atLeast(let token):
       var isRecent: Bool = false
       _ = readLatest(id, principal) { view in
@@ -146,15 +148,10 @@ package final class SessionRelay: @unchecked Sendable {
     _ id: SessionID, _ principal: Principal, _ consistency: SessionClientCore.Consistency,
     milliseconds: UInt32, isForProgram: Bool = false, _ answer: @escaping HomeRequest.Answer
   ) {
-    let wantsCopy: Bool =
-      consistency != .peek && consistency != .describe && consistency != .beforeCreating
-    let request: HomeRequest.Request = { sessions, call in
-      NodeSessionAccess(sessions, principal).read(id, consistency, milliseconds: milliseconds) {
-        if wantsCopy, $1 != nil, !id.isLocal { sessions.owner.cache(id) }
-        call.finish($0, $1)
-      }
-    }
-    call(isForProgram: isForProgram, request, answer: answer)
+    let call = HomeRequest(self, from: origin(isForProgram: isForProgram), answer)
+    call.sendRead(
+      HomeRequest.Read(
+        id: id, principal: principal, consistency: consistency, milliseconds: milliseconds))
   }
 
   package func write(
@@ -163,6 +160,7 @@ package final class SessionRelay: @unchecked Sendable {
   ) {
     let call = HomeRequest(self, from: origin(isForProgram: isForProgram), answer)
     let now: UInt64 = machine.now()
+    call.countAsWrite(of: request.id)
     // The caller's thread prepares the write, so that the home loop only has to route it.
     nonisolated(unsafe) let pending: PendingRequest = .inOrder(
       request, deadline: now + UInt64(milliseconds) * 1_000_000, newKey: machine.randomWord
