@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <uv.h>
 #include "aloft_entities.h"
+#include "aloft_node.h"
 #include "check.h"
 
 enum { ATTACHED, PRIVATE, PLAIN, NODES };
