@@ -155,15 +155,15 @@ package final class NodeDeparture: DepartingNode {
     guard let node, !node.isStopped else { return }
     let (endpoint, entityCalls): (NodeEndpoint, any AcceptedWork) = (node.endpoint, acceptedCalls())
     let awaitWrites: () -> Void = {
-      Self.poll(on: node.loop, untilMs: untilMs, then: { if !node.isStopped { next() } }) {
+      let goOn: () -> Void = { if !node.isStopped { next() } }
+      Self.poll(on: node.loop, untilMs: untilMs, then: goOn) {
         node.sessions.requests.router.isIdle && entityCalls.countUnfinished() == 0
       }
     }
     endpoint.loops.toProgram {
       let calls: any AcceptedWork = endpoint.acceptedCalls()
-      Self.poll(on: endpoint.loop, untilMs: untilMs, then: { endpoint.loops.toHome(awaitWrites) }) {
-        calls.countUnfinished() == 0
-      }
+      let goOn: () -> Void = { endpoint.loops.toHome(awaitWrites) }
+      Self.poll(on: endpoint.loop, untilMs: untilMs, then: goOn) { calls.countUnfinished() == 0 }
     }
   }
 
