@@ -21,8 +21,8 @@ package final class HomeRequest: LoopJob, @unchecked Sendable {
     /// Whether the home loop makes a copy for the next time.
     var wantsCopy: Bool {
       switch consistency {
-      case .peek, .describe, .beforeCreating: false
-      case .linearizable, .confirmed, .atLeast: !id.isLocal
+      case .peek, .describe: false
+      case .linearizable, .beforeCreating, .confirmed, .atLeast: !id.isLocal
       }
     }
   }

@@ -60,7 +60,10 @@ extension Session: ReadableSession {
       sessions.node.relay.call { sessions, call in
         let access = NodeSessionAccess(sessions, principal)
         OpenOrCreate(id, by: creation, at: access, milliseconds: milliseconds).run {
-          outcome, view, _ in call.finish(outcome, view)
+          outcome, view, _ in
+          // The next call then needs no request.
+          if view != nil { sessions.owner.cache(id) }
+          call.finish(outcome, view)
         }
       } answer: {
         unsafe task.resume(returning: ($0, $1.map(Contents.init)))
