@@ -1,4 +1,6 @@
 import Aloft
+import AloftCluster
+import AloftEngine
 import AloftNode
 import Glibc
 import InstructionMarks
@@ -10,7 +12,7 @@ import InstructionMarks
 /// between two ticks is the same on a slow machine, where both timers are late together.
 final class NodeTicks: @unchecked Sendable {
   // @unchecked: used on the home loop.
-  private static let tick: Duration = .milliseconds(10)
+  private static let tickMs: UInt32 = 10
   private static let warmingTicks: Int = 50
   private static let countedTicks: Int = 200
   private static let writesPerTick: Int = 50
@@ -34,11 +36,15 @@ final class NodeTicks: @unchecked Sendable {
       return try await group.reduce(into: []) { $0.append($1) }
     }
     let probe = NodeTicks(node, ids)
-    _ = try await node.eventLoop.run {
-      try node.eventLoop.schedule(after: tick, repeating: tick) { probe.tick() }
-    }
+    node.relay.loops.send { probe.startTimer() }
     try await Task.sleep(for: .seconds(3_600))
     fatalError("the last tick hasn't come in an hour")
+  }
+
+  private func startTimer() {
+    _ = node.relay.loops.home.timers.start(afterMilliseconds: 1, period: Self.tickMs) {
+      self.tick()
+    }
   }
 
   private func tick() {
@@ -49,7 +55,7 @@ final class NodeTicks: @unchecked Sendable {
       _exit(0)
     }
     // As a job, which isn't counted among the timers.
-    try? node.eventLoop.execute { [self] in write() }
+    node.relay.loops.send { [self] in write() }
   }
 
   private func write() {
